@@ -91,6 +91,9 @@ func questionEvents(d *v1alpha1.Delegation) []event {
 			e.title = "agent " + agent + " is waiting for a reply"
 			e.waiting = true
 		}
+		if e.waiting && d.Status.Delivery.Retry > 0 {
+			e.title += " (a retry: part of the work may have been done)"
+		}
 
 		events = append(events, e)
 	}

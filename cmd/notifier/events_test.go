@@ -5,6 +5,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,6 +47,18 @@ func TestEachTaskHasItsQuestionAndFailureAndAcceptedRepliesHaveNone(t *testing.T
 	t.Log("Only a refused reply has a failure of its own")
 	s.Create(s.ReplyTo("last", "second", harness.AnyDigest, "a reply can't name a reply").Build())
 	webhook.require(t, "d/question-1", "d/failure", "d/retry-1-question-1", "d/retry-1-failure", "last/failure")
+}
+
+func TestQuestionOfARetryWarnsOfTheEarlierTask(t *testing.T) {
+	d := &v1alpha1.Delegation{Status: asking("Refund?")}
+	d.Status.Delivery.Retry = 1
+
+	events := questionEvents(d)
+
+	const want = "a retry: part of the work may have been done"
+	if got := events[0].title; !strings.Contains(got, want) {
+		t.Errorf("the title is %q, want it to contain %q", got, want)
+	}
 }
 
 func TestQuestionThatReplacesARepeatedOneIsSent(t *testing.T) {

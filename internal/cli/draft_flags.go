@@ -114,7 +114,7 @@ func (d *draft) bindLimits(c *cobra.Command) {
 		return err
 	})
 
-	f.Func("retries", "run the job again if its task fails, at most `N` times", func(text string) error {
+	f.Func("retries", "retry a failed task up to `N` times, which may repeat part of its work", func(text string) error {
 		limit, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {
 			return errors.New("specify a number, such as 3")

@@ -43,6 +43,10 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 			r.prompt.Command("artifacts", q.Delegation)))
 	}
 
+	if q.Delegation.Status.Delivery.Retry > 0 {
+		lines = append(lines, "warning: "+state.RetryQuestionWarning)
+	}
+
 	if q.Repeated {
 		lines = append(lines, "warning: "+state.RepeatedQuestionWarning+". Check first: "+
 			r.prompt.Command("describe", q.Delegation))

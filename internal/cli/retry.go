@@ -14,13 +14,17 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 const retryHelp = `Set spec.retryRequest of a job that is Failed, Rejected or Undelivered. The operator runs the job
 again in the same Delegation. Jobs that depend on its results continue when it completes.
 
-If two users retry the same failure, the job runs again only once. If the work may have been done, the command
-requires --force. To repeat completed work, use kubectl delegation create --from.
+A failed task may have done part of its work, which a retry repeats. The command requires --force only if a task
+may still be running or may have completed, such as one that the agent has lost.
+
+If two users retry the same failure, the job runs again only once. To repeat completed work, use
+kubectl delegation create --from.
 
 With --wait, the command prints the result only if you name one job.`
 
@@ -45,7 +49,7 @@ func (p *plugin) retry() *cobra.Command {
 	p.bindSelection(c)
 	p.bindWait(c, awaitResultUsage)
 	p.bindWrite(c)
-	c.Flags().BoolVar(&r.force, "force", false, "retry even if the work may have been done, at the risk of repeating it")
+	c.Flags().BoolVar(&r.force, "force", false, "retry even if a task may be running or completed, and risk repeating it")
 	return c
 }
 
@@ -61,6 +65,10 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 	if len(list) == 0 {
 		r.note("Nothing to retry: no matching job has failed.")
 		return nil
+	}
+
+	if slices.ContainsFunc(list, state.MayBePartlyDone) {
+		r.note("warning: a failed task may have done part of its work, which a retry repeats")
 	}
 
 	if r.dryRun != "client" {

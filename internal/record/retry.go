@@ -25,7 +25,7 @@ func IsRetryPending(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase.Retryable() && !IsFinished(d)
 }
 
-// NeedsForce reports whether the work of a failed job may have been done, in which case a retry could repeat it.
+// NeedsForce reports whether a failed job may have a task that is still running or has completed.
 func NeedsForce(d *v1alpha1.Delegation) bool {
 	status := &d.Status
 	if status.Delivery.WaitsFor == v1alpha1.WaitsForForce {
@@ -36,7 +36,7 @@ func NeedsForce(d *v1alpha1.Delegation) bool {
 	case v1alpha1.DeliveryInDoubt:
 		return true
 	case v1alpha1.DeliveryAccepted:
-		// A retry is safe only if the agent reported the end of the task, and no duplicate did the work instead.
+		// A task that has failed needs no force, although it may have done part of its work.
 		return !status.State.Terminal() || HasCompletedDuplicate(status)
 	default:
 		return false

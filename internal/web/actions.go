@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // The values of a form's "action" field.
@@ -29,8 +30,9 @@ type jobAction struct {
 	Verb string
 	Job  string
 	// Seen identifies what the user was looking at: the job's UID for a cancellation, and its failure for a retry.
-	Seen       string
-	NeedsForce bool
+	Seen            string
+	NeedsForce      bool
+	MayBePartlyDone bool
 }
 
 // permittedAction returns the job's available action, or nil if there is none or the user isn't authorized to take it.
@@ -55,10 +57,11 @@ func availableAction(d *v1alpha1.Delegation) *jobAction {
 	finished := record.IsFinished(d)
 	if finished && record.CanRetry(d) {
 		return &jobAction{
-			Verb:       retryAction,
-			Job:        d.Name,
-			Seen:       compose.FailureID(d),
-			NeedsForce: record.NeedsForce(d),
+			Verb:            retryAction,
+			Job:             d.Name,
+			Seen:            compose.FailureID(d),
+			NeedsForce:      record.NeedsForce(d),
+			MayBePartlyDone: state.MayBePartlyDone(d),
 		}
 	}
 

@@ -238,6 +238,7 @@ var templateFuncs = template.FuncMap{
 	"summary":         summaryLine,
 	"quoteReply":      screen.QuoteReply,
 	"repeatWarning":   func() string { return state.RepeatedQuestionWarning },
+	"retryWarning":    func() string { return state.RetryQuestionWarning },
 	"size":            screen.Size,
 	"spell":           func(reason any) string { return spellReason(fmt.Sprint(reason)) },
 	"stateName":       stateName,

@@ -133,6 +133,7 @@ func (r Retry) Request(
 func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 	newJob := &metav1.ObjectMeta{Namespace: d.Namespace, Name: "NEW-NAME"}
 	create := r.Prompt.Command("create", newJob) + " --from " + d.Name
+	rerun := "To rerun it as a new job, which repeats what was done: " + create
 
 	switch {
 	case d.Spec.Continues != nil:
@@ -145,10 +146,9 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 	case !record.IsFinished(d):
 		return fmt.Errorf("%s %w", d.Name, ErrInProgress)
 	case !d.Status.Phase.Retryable():
-		return fmt.Errorf("%s is %s, and only failed jobs can be retried. To rerun it as a new job: %s", d.Name,
-			d.Status.Phase, create)
+		return fmt.Errorf("%s is %s, and only failed jobs can be retried. %s", d.Name, d.Status.Phase, rerun)
 	case d.Spec.Cancel:
-		return fmt.Errorf("%s was canceled, which is final. To rerun it as a new job: %s", d.Name, create)
+		return fmt.Errorf("%s was canceled, which is final. %s", d.Name, rerun)
 	case record.NeedsForce(d) && !r.Force:
 		return fmt.Errorf("%s %w (%s). To retry it anyway: %s --force", d.Name, ErrNeedsForce,
 			state.Ready(d).Reason, r.Prompt.Command("retry", d))

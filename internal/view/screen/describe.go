@@ -164,6 +164,9 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	if state.ContinuesFromReceipt(d) {
 		add("note", "a deleted job sent this message. To run the work again, use a new messageId")
 	}
+	if state.HasOpenQuestion(d) && d.Status.Delivery.Retry > 0 {
+		add("warning", state.RetryQuestionWarning)
+	}
 	if state.HasRepeatedQuestion(d) {
 		add("warning", state.RepeatedQuestionWarning)
 	}

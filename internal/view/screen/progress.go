@@ -78,6 +78,8 @@ func activity(d *v1alpha1.Delegation) string {
 		return "has the reply " + state.Claim(d).Name
 	case state.HasRepeatedQuestion(d):
 		return "still asks after a reply, so another may repeat the work: " + status.Question
+	case state.IsAsking(d) && status.Delivery.Retry > 0:
+		return "asks in a retry: " + cmp.Or(status.Question, "(no text)")
 	case state.IsAsking(d):
 		return "asks: " + cmp.Or(status.Question, "(no text)")
 	case status.Phase == v1alpha1.PhaseCompleted:

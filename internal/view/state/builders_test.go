@@ -41,6 +41,15 @@ func withTask(d *v1alpha1.Delegation) {
 	d.Status.Delivery.State = v1alpha1.DeliveryAccepted
 }
 
+func withFailedTask(d *v1alpha1.Delegation) {
+	withTask(d)
+	d.Status.State = v1alpha1.TaskStateFailed
+}
+
+func withEarlierTask(d *v1alpha1.Delegation) {
+	d.Status.RetryHistory = []v1alpha1.RetryRecord{{TaskID: "t-0"}}
+}
+
 func withQuestion(d *v1alpha1.Delegation) {
 	d.Status.Questions = []v1alpha1.Question{{Number: 1, Digest: "11"}}
 }

@@ -27,7 +27,13 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 			wantCode:    Done,
 			wantCommand: "kubectl delegation result x",
 		},
-		"a failed job can be retried": {
+		"a job whose task has failed isn't offered a retry without a warning": {
+			phase:       v1alpha1.PhaseFailed,
+			given:       withFailedTask,
+			wantCode:    Unsuccessful,
+			wantCommand: "kubectl delegation describe x",
+		},
+		"a failed job that had no task can be retried": {
 			phase:       v1alpha1.PhaseFailed,
 			wantCode:    Unsuccessful,
 			wantCommand: "kubectl delegation retry x",

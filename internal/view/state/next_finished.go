@@ -52,6 +52,11 @@ func ContinuesFromReceipt(d *v1alpha1.Delegation) bool {
 	return d.Status.RecoveredBy == v1alpha1.RecoveredByReceipt
 }
 
+// MayBePartlyDone reports whether a failed job has had a task, whose side effects a retry would repeat.
+func MayBePartlyDone(job *v1alpha1.Delegation) bool {
+	return record.CanRetry(job) && len(record.TaskIDs(job)) > 0
+}
+
 // failureStep returns the step for a job that ended without completing.
 func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	if isStopping(job) {
@@ -68,6 +73,9 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	retry := p.Command("retry", job)
 	if record.NeedsForce(job) {
 		return Step{"The work may have been done. If it is safe to repeat, retry the job", retry + " --force"}
+	}
+	if MayBePartlyDone(job) {
+		return Step{"Part of the work may have been done. If it is safe to repeat, retry the job", retry}
 	}
 	if job.Status.Phase != v1alpha1.PhaseRejected {
 		return Step{"Retry the job", retry}

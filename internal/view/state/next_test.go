@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestNextStepIgnoresTheMessage(t *testing.T) {
@@ -164,6 +165,32 @@ func TestNextStep(t *testing.T) {
 					t.Errorf("the step of %s is %q, want %q", d.Name, got, tc.want)
 				}
 			}
+		})
+	}
+}
+
+func TestRetryStepWarnsIfTheJobHadATask(t *testing.T) {
+	cases := map[string]struct {
+		job         *v1alpha1.Delegation
+		wantWarning bool
+	}{
+		"a failed task may have done work": {
+			job:         newJob("Failed", "Failed", withFailedTask),
+			wantWarning: true,
+		},
+		"the task before an undelivered retry may have done work": {
+			job:         newJob("Undelivered", "Undelivered", withEarlierTask),
+			wantWarning: true,
+		},
+		"a job that was never delivered has done nothing": {job: newJob("Undelivered", "Undelivered")},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			step := NextStep(Prompt{Namespace: "books"}, tc.job, nil)
+
+			assert.Equal(t, "command", step.Command, "kubectl delegation retry x")
+			assert.Equal(t, "warning in "+step.Advice, strings.Contains(step.Advice, "may have been done"), tc.wantWarning)
 		})
 	}
 }

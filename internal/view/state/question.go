@@ -15,6 +15,9 @@ import (
 const RepeatedQuestionWarning = "the agent has accepted a reply to this question, and may be slow or have started " +
 	"another task. Another reply may repeat the work"
 
+// RetryQuestionWarning is shown with a question of a retry, because rejecting it doesn't undo an earlier approval.
+const RetryQuestionWarning = "this is a retry, and an earlier task may have done part of the work"
+
 // IsAsking reports whether the task is waiting for input or credentials.
 func IsAsking(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase == v1alpha1.PhaseInputRequired || d.Status.Phase == v1alpha1.PhaseAuthRequired
