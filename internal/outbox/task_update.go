@@ -12,6 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // This file decides whether a response has news about the task, and applies that news to the status.
@@ -23,6 +24,9 @@ const (
 	// oldQuestionAfter is how long polls must keep returning a question before it is accepted despite a timestamp that
 	// is older than status.stateTime.
 	oldQuestionAfter = 5 * time.Second
+
+	// maxStateMessageBytes is the documented limit of status.stateMessage.
+	maxStateMessageBytes = 1 << 10
 )
 
 // pendingTaskUpdate returns the most recent response with a change that the status doesn't reflect yet, or nil if there
@@ -201,5 +205,12 @@ func (dec jobDecision) stateMessage(task *wire.Task) string {
 	if task.State.Interrupted() || dec.spec.Output.Store == v1alpha1.OutputBucket {
 		return ""
 	}
+
+	// The history may end with mere progress, which must not look like the cause of the failure.
+	failed := classifyState(task.State).Phase.Retryable()
+	if failed && task.MessageFromHistory && task.Message != "" {
+		return textutil.Excerpt("no reason given; last words: "+task.Message, maxStateMessageBytes)
+	}
+
 	return task.Message
 }

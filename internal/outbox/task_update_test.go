@@ -30,6 +30,27 @@ func TestNextStepAfterAPollOfARunningTask(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseWorking,
 			wantReason: v1alpha1.ReasonWorking,
 		},
+		"the message of a failed task is its cause": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateFailed, start.Add(time.Minute))
+				w.Result.Task.Message = "Out of quota"
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailed,
+			wantMessage: []string{"failed: Out of quota"},
+		},
+		"the last words of a task that fails without a message are labeled": {
+			given: func(w *world) {
+				workForAnHour(w)
+				pollState(w, v1alpha1.TaskStateFailed, start.Add(time.Minute))
+				w.Result.Task.Message = "Looking up the order"
+				onlyInHistory(w.Result.Task)
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailed,
+			wantMessage: []string{"no reason given; last words: Looking up the order"},
+		},
 		"a question is written with the reference that a reply needs": {
 			given: func(w *world) {
 				workForAnHour(w)
