@@ -14,6 +14,9 @@ import (
 // step replays the recorded result. An interrupted step runs again with its recorded input and the same key.
 // Pass that key as the idempotency key to the API that action calls: only that API can deduplicate the second call.
 //
+// The key contains the task id, so it doesn't cover a retry of failed work in a new task. For that, have action send a
+// business key that it builds from its input, such as refund:order-17.
+//
 // If action returns an error, the step stays unfinished. The execution can then only retry it with the same name and
 // input, and Step rejects any other step. A later execution also uses the recorded input. To continue after an
 // expected failure, such as a declined card, return the failure as part of the result so that it is recorded.

@@ -73,7 +73,8 @@ func execute(ctx context.Context, call *a2asrv.ExecutorContext) iter.Seq2[a2a.Ev
 	}
 }
 
-// placeOrder is where a real agent would call an API, with key in the Idempotency-Key header.
+// placeOrder is where a real agent would call an API, with key in the Idempotency-Key header. That key doesn't
+// cover a retry in a new task, which needs a business key such as order:cart-17.
 func placeOrder(_ context.Context, key, item string) (string, error) {
 	fmt.Println("ordering with key", key)
 	return "ordered: " + item, nil

@@ -7,6 +7,7 @@
 // Write the task as a sequence of calls to [Do], and run it from the top after a restart. A finished step replays its
 // recorded result. An interrupted step runs again with its recorded input and the same key, a2a:<taskId>:step:<n>.
 // Pass that key to every API that accepts an idempotency key: only the API can make the second call harmless.
+// The key doesn't cover a retry in a new task. For that, pass a business key instead, such as refund:order-17.
 //
 // Code between steps must reach the same steps in the same order each time. Put anything that can vary, such as a
 // language model's plan, into a step.

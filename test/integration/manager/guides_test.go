@@ -226,6 +226,15 @@ spec:
 		verify:     `kubectl wait delegation/arriving --for jsonpath='{.status.phase}'=Completed --timeout 2m`,
 		mostlyIdle: true,
 	},
+	"Retry the job at any agent": {
+		setup: `finance-agent --listen 127.0.0.1:8102 --approval=false --dedup=false --delay 1h &>crashing.log &
+			kubectl delete remoteagent finance
+			kubectl delegation agent add finance http://127.0.0.1:8102`,
+		beforeLast: `kubectl wait delegation/report --for jsonpath='{.status.taskId}' --timeout 2m
+			kill -9 $!; exits 137 wait $!
+			finance-agent --listen 127.0.0.1:8102 --approval=false --dedup=false &>restarted.log &`,
+		mostlyIdle: true,
+	},
 	"Remove old jobs": {
 		setup:  `reconcile recent --agent finance --wait`,
 		verify: `prints 'recent deleted' kubectl delegation prune --older-than 1ms`,
