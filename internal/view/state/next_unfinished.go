@@ -43,7 +43,7 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	case v1alpha1.ReasonSuspended:
 		return p.resumeStep(d)
 	case v1alpha1.ReasonNoProgress, v1alpha1.ReasonQueueBlocked:
-		return Step{"If the task is stuck, cancel it", p.Command("cancel", d)}
+		return Step{"If the task is stuck, cancel the job, which then can't be retried", p.Command("cancel", d)}
 	case v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelBlocked:
 		return p.cancelingStep(d)
 	case v1alpha1.ReasonObjectNotFound, v1alpha1.ReasonWaitingForObjects:

@@ -124,6 +124,18 @@ func TestChainContinuesAfterItsSourceIsRetried(t *testing.T) {
 	assert.Equal(t, "input of middle", tasks[0].Parts[2], "result of source-retry-1")
 }
 
+func TestApproverSeesThatAQuestionBelongsToARetry(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	status := asking()
+	status.Delivery.Retry = 1
+	createWithStatus(t, s, s.Delegation("x").Build(), status)
+
+	expectOutput(t, s, "reply x", exitSuccess, "this is a retry")
+	expectOutput(t, s, "describe x", exitSuccess, "this is a retry")
+	expectOutput(t, s, "watch x", exitQuestion, "asks in a retry: Pay?")
+}
+
 func TestRetryWaitsForTheNewResult(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)

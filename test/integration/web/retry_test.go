@@ -54,6 +54,8 @@ func TestWebUITakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
 		})
 		digest := d.Status.Questions[0].Digest
 		awaitPage(t, inbox, digest)
+		question := request(t, inbox+"/mine", "")
+		assert.Equal(t, "warning about the retry", strings.Contains(question.body, "this is a retry"), retries > 0)
 
 		request(t, inbox+"/mine", "text=yes&digest="+digest)
 	}
@@ -68,4 +70,19 @@ func TestWebUITakesAReplyToTheFirstQuestionOfEachTask(t *testing.T) {
 		`id="turn-mine-reply-1-2/sent"`,
 		`id="turn-mine/result"`,
 	)
+}
+
+func TestFailedTaskShowsItsLastWordsAndWarnsOfARetry(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "now fail=1").Build())
+	s.AwaitPhase("mine", v1alpha1.PhaseFailed)
+	link := s.linkOf("anna")
+
+	conversation := request(t, link("conversation/mine"), "")
+	inbox := request(t, link("inbox/mine"), "")
+
+	assert.Contains(t, conversation.url, conversation.body, "last words", "may have done part of its work")
+	assert.Contains(t, inbox.url, inbox.body, "last words")
 }
