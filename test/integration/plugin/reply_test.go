@@ -31,7 +31,7 @@ func TestReplyWaitsForTheJobsNextQuestionAndItsEnd(t *testing.T) {
 
 	// The next task numbers its questions from 1 again, and the earlier replies don't count for them.
 	requireOutput(t, s, "retry x", exitSuccess, "x retrying")
-	requireOutput(t, s, "watch x", exitQuestion, "asks: One?")
+	requireOutput(t, s, "watch x", exitQuestion, "asks in a retry: One?")
 	requireOutput(t, s, "reply x c --wait", exitQuestion, "x-reply-1-2 created")
 	requireOutput(t, s, "reply x d --wait", exitSuccess, "result of ")
 

@@ -200,7 +200,8 @@ func TestRetryOfATaskThatMayStillRunNeedsForce(t *testing.T) {
 	s.AwaitPhase("plain", v1alpha1.PhaseFailed)
 	s.Kubectl("patch", "dlg", "lost", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed"}}`)
 
-	expectOutput(t, s, "retry -l batch=7 --failed", exitError, "part of its work", "plain retrying", "kubectl delegation retry lost --force")
+	expectOutput(t, s, "retry -l batch=7 --failed", exitError,
+		"part of its work", "plain retrying", "kubectl delegation retry lost --force")
 	if request := s.Get("lost").Spec.RetryRequest; request != nil {
 		t.Fatalf("a retry is requested without --force: %+v", request)
 	}

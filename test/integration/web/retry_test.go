@@ -76,7 +76,8 @@ func TestFailedTaskShowsItsLastWordsAndWarnsOfARetry(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	s.StartManager()
-	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "now fail=1").Build())
+	agent := harness.StartScriptedAgent(t, harness.Switches{FailureText: "Looking up the order"})
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("mine", "now fail=1").Build())
 	s.AwaitPhase("mine", v1alpha1.PhaseFailed)
 	link := s.linkOf("anna")
 
