@@ -231,11 +231,17 @@ func (dec jobDecision) retryHistoryEntry() v1alpha1.RetryRecord {
 	status := dec.status
 	lastError := status.Delivery.LastError
 
+	// The message of a task that hasn't ended reports its progress, not the cause of the failure.
+	cause := cmp.Or(lastError.Message, lastError.Code)
+	if status.State.Terminal() {
+		cause = cmp.Or(status.StateMessage, cause)
+	}
+
 	return v1alpha1.RetryRecord{
 		MessageID: status.Delivery.MessageID,
 		TaskID:    status.TaskID,
 		Reason:    reasonForRetry(status),
-		Message:   shorten(cmp.Or(status.StateMessage, lastError.Message, lastError.Code)),
+		Message:   shorten(cause),
 		Time:      *stampTime(cmp.Or(dec.retry.Started, dec.Now)),
 	}
 }

@@ -168,6 +168,7 @@ func TestOtherEndsAreNotRetriedAutomatically(t *testing.T) {
 func TestLostTaskIsRetriedIfTheJobMayRunTwice(t *testing.T) {
 	w := newWorld(t)
 	runJobThatMayRunTwice(w)
+	w.Delegation.Status.StateMessage = "reading the ledger"
 
 	denyTaskForAMinute(w)
 	w.JournalRetry()
@@ -177,6 +178,7 @@ func TestLostTaskIsRetriedIfTheJobMayRunTwice(t *testing.T) {
 	assert.Equal(t, "the messageId", status.Delivery.MessageID, "m-71-retry-1")
 	assert.Equal(t, "the task in the history", status.RetryHistory[0].TaskID, defaultTaskID)
 	assert.Equal(t, "the reason in the history", status.RetryHistory[0].Reason, v1alpha1.ReasonTaskNotFound)
+	assert.Omits(t, "the cause in the history", status.RetryHistory[0].Message, "reading the ledger")
 }
 
 func TestLostTaskIsNotRetried(t *testing.T) {
