@@ -137,6 +137,8 @@ func (r *Reconciler) callIdempotent(
 	switch call.Operation {
 	case wire.Ping:
 		return rc.agent.Ping(ctx, options)
+	case wire.CheckCard:
+		return rc.agent.CheckCard(ctx, options)
 	case wire.ListTasks:
 		return agent.FindTask(ctx, call.Query)
 	case wire.ListContext:

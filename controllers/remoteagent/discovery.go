@@ -86,9 +86,8 @@ func (r *Reconciler) discoverIfDue(
 
 	changed := last.inputs != inputs || agent.Status.ObservedGeneration != agent.Generation
 	expired := !last.next.IsZero() && !r.Clock.Now().Before(last.next)
-	// A denied connection means that the endpoint's host name now resolves to a different address.
-	denied := r.Agents.Health(agent).LastDenial.After(last.started)
-	due := changed || expired || denied
+	outdated := r.Agents.Health(agent).DiscoveryOutdated.After(last.started)
+	due := changed || expired || outdated
 	if !due {
 		return agent.Status.DeepCopy(), last, nil
 	}

@@ -43,9 +43,10 @@ type Agent struct {
 	// Recheck is how soon to connect again, because no watch would report a change. Zero means never.
 	Recheck time.Duration
 
-	pool       *Pool
-	state      *agentState
-	generation int64
+	pool        *Pool
+	state       *agentState
+	remoteAgent *v1alpha1.RemoteAgent
+	generation  int64
 	// revision changes with the RemoteAgent's spec and with the version of its card.
 	revision  string
 	updates   v1alpha1.Updates
@@ -181,16 +182,17 @@ func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 	}
 
 	return Agent{
-		Profile:    profileOf(ra),
-		UID:        ra.UID,
-		Limits:     limitsOf(ra),
-		pool:       p,
-		state:      state,
-		generation: ra.Generation,
-		revision:   revision,
-		updates:    ra.EffectiveUpdates(),
-		canStream:  usesStreams(ra),
-		canPush:    usesPush(ra) && !state.hasRefusedPush(revision),
+		Profile:     profileOf(ra),
+		UID:         ra.UID,
+		Limits:      limitsOf(ra),
+		pool:        p,
+		state:       state,
+		remoteAgent: ra,
+		generation:  ra.Generation,
+		revision:    revision,
+		updates:     ra.EffectiveUpdates(),
+		canStream:   usesStreams(ra),
+		canPush:     usesPush(ra) && !state.hasRefusedPush(revision),
 
 		declaredRate: int(ra.Spec.Delivery.RequestsPerMinute),
 	}
@@ -232,6 +234,7 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 	if dedup.Mode == v1alpha1.DeduplicationMessageID && dedup.Retention != nil {
 		profile.Deduplicates = true
 		profile.Retention = dedup.Retention.Duration
+		profile.PromisedByCard = dedup.Source == v1alpha1.DeduplicationAgentCard
 	}
 
 	profile.ResponseTimeout = ra.ResponseTimeout()

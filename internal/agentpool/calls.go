@@ -67,34 +67,6 @@ func isPushRefusal(result wire.Result) bool {
 	return result.Outcome == wire.Refused && result.Code == wire.CodePushNotSupported
 }
 
-// sharedPing serves all callers that were waiting for a ping when it began.
-type sharedPing struct {
-	wire.Result
-	client *agentclient.Client
-	began  time.Time
-}
-
-// Ping returns the result of a ping that began after Ping was called. The pings to an agent are serialized.
-func (a *Agent) Ping(ctx context.Context, options agentclient.CallOptions) wire.Result {
-	requested := a.pool.Clock.Now()
-
-	var ping sharedPing
-	select {
-	case ping = <-a.state.pings:
-	case <-ctx.Done():
-		return wire.Result{Outcome: wire.NotSent, Code: wire.CodeTimeout}
-	}
-
-	reusable := ping.client == a.Client && ping.began.After(requested)
-	if !reusable {
-		ping = sharedPing{client: a.Client, began: a.pool.Clock.Now()}
-		ping.Result = a.Client.With(options).Ping(ctx)
-	}
-	a.state.pings <- ping
-
-	return ping.Result
-}
-
 // TrackTask schedules the polls of a Delegation's task, and opens a stream for it if the limits allow. jobsQueued
 // shortens the interval, because other jobs wait for the task to end. replySending lengthens it, because the reply's
 // response will show the task. TrackTask returns the time of the next poll, or zero if the agent can't be called.

@@ -37,8 +37,9 @@ type Health struct {
 	Suspect bool
 	// LastResponse is when the agent last responded.
 	LastResponse time.Time
-	// LastDenial is when the egress policy last denied a connection.
-	LastDenial time.Time
+	// DiscoveryOutdated is when a call last contradicted discovery: the egress policy denied the endpoint's address, or
+	// the card lacked its promise to deduplicate.
+	DiscoveryOutdated time.Time
 	// ListsTasks is false if the agent refused the latest listing of its tasks, and nil before the first listing.
 	ListsTasks *bool
 
@@ -139,6 +140,14 @@ func (a *Agent) RecordHealth(operation wire.Operation, result wire.Result) {
 
 // observe records a call. outage is true if the agent's pings show that its server errors mean an outage.
 func (h *Health) observe(operation wire.Operation, result wire.Result, outage bool, now time.Time) {
+	// The card may be served by another host, so it says nothing about the health of the endpoint.
+	if operation == wire.CheckCard {
+		if result.Outcome == wire.Absent {
+			h.DiscoveryOutdated = now
+		}
+		return
+	}
+
 	writer := conditions.Writer{Conditions: &h.Conditions, Generation: h.generation, Now: now}
 
 	switch result.Health() {
@@ -146,7 +155,7 @@ func (h *Health) observe(operation wire.Operation, result wire.Result, outage bo
 		h.unreachable = true
 		h.markFailed(writer, operation, v1alpha1.ReasonAgentUnreachable, unreachableMessage(operation, result))
 		if result.Code == wire.CodeEgressDenied {
-			h.LastDenial = now
+			h.DiscoveryOutdated = now
 		}
 
 	case wire.NoCredentials:

@@ -82,8 +82,9 @@ type agentState struct {
 	limiter *ratelimit.Limiter
 	// secrets isn't part of the client, because each rotation of a Secret replaces the client.
 	secrets agentclient.SecretHistory
-	// pings holds the latest ping, and doubles as a lock: whoever has received from it may make the next ping.
-	pings chan sharedPing
+
+	pings      sharedCheck
+	cardChecks sharedCheck
 
 	mu     sync.Mutex
 	client *cachedClient
@@ -161,12 +162,12 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	}
 
 	state = &agentState{
-		name:    name,
-		uid:     ra.UID,
-		limiter: ratelimit.NewLimiter(perMinute),
-		pings:   make(chan sharedPing, 1),
+		name:       name,
+		uid:        ra.UID,
+		limiter:    ratelimit.NewLimiter(perMinute),
+		pings:      newSharedCheck(),
+		cardChecks: newSharedCheck(),
 	}
-	state.pings <- sharedPing{}
 	p.agents[name] = state
 
 	return state

@@ -330,6 +330,17 @@ func (dec *decision) afterReconcile(result *CallResult) time.Time {
 	return time.Time{}
 }
 
+// afterAttemptOrReconcile is like afterReconcile, but also expires a result that an attempt has already relied on.
+func (dec *decision) afterAttemptOrReconcile(result *CallResult) time.Time {
+	// Ignore an attempt whose start time is in the future, because no call could be newer than that.
+	attemptStarted := dec.attempt != nil && dec.hasPassed(dec.attempt.Started)
+	if attemptStarted && result.Started.Before(dec.attempt.Started) {
+		return dec.Now
+	}
+
+	return dec.afterReconcile(result)
+}
+
 // afterBackoff expires a result after a backoff that grows for as long as the outcome stays the same.
 func afterBackoff(result *CallResult) time.Time {
 	unchangedFor := result.At.Sub(result.Since)

@@ -96,6 +96,7 @@ func newDecision(state State) *decision {
 		rec.Attempt.SetEnvelope(dec.envelope)
 	}
 	dec.distrustCrossNamespaceIDs()
+	dec.applyWithdrawnPromise()
 
 	return dec
 }

@@ -45,13 +45,7 @@ func (dec replyDecision) beforeEachAttempt(poll *CallResult) time.Time {
 		return afterFailure(poll)
 	}
 
-	// Ignore an attempt whose start time is in the future, because no poll could be newer than that.
-	attemptStarted := dec.attempt != nil && dec.hasPassed(dec.attempt.Started)
-	if attemptStarted && poll.Started.Before(dec.attempt.Started) {
-		return dec.Now
-	}
-
-	return dec.afterReconcile(poll)
+	return dec.afterAttemptOrReconcile(poll)
 }
 
 // asksQuestion reports whether a polled task is still asking exactly the reply's question.

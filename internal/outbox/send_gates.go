@@ -113,6 +113,7 @@ func gates() []gate {
 
 		// Does anything else have to go first?
 		{"NoOtherClaim", replayAttempt, forReplies(replyDecision.requireNoOtherClaim)},
+		{"CurrentPromise", replayAttempt, inSendSlot((*decision).requireCurrentPromise)},
 		{"VerifiedQuestion", allAttempts, forReplies(replyDecision.requireVerifiedQuestion)},
 		{"Claim", startingAttempts, forReplies(replyDecision.requireClaim)},
 		{"JournalPauseElapsed", allAttempts, (*decision).requireJournalPauseElapsed},

@@ -204,6 +204,14 @@ var (
 		message: "lookup failed, so the outcome of attempt {attempt} isn't known: {how}. The error: {error}",
 	}
 
+	textCardUnreadable = reportTemplate{
+		reason:  v1alpha1.ReasonRecovering,
+		phase:   v1alpha1.PhaseSending,
+		summary: "card unavailable; recovering",
+		message: "card unavailable ({cause}). The agent may have the message, " +
+			"which is sent again only if its card still promises to deduplicate",
+	}
+
 	textSourceChange = reportTemplate{
 		reason:  v1alpha1.ReasonInputChanged,
 		phase:   v1alpha1.PhaseSending,

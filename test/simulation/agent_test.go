@@ -80,6 +80,9 @@ type traits struct {
 	// rateLimit is what the gateway enforces. The operator knows only what limits declares.
 	rateLimit    rateLimit
 	deduplicates bool
+	// promisesInCard gives the RemoteAgent only a card, which promises to deduplicate. If the agent doesn't deduplicate,
+	// its proxy is rolled back right before its first message, and the card loses the promise.
+	promisesInCard bool
 	// lookup is BestEffort if empty.
 	lookup     v1alpha1.LookupMode
 	cantCancel bool
@@ -102,9 +105,9 @@ type traits struct {
 
 func (t traits) String() string {
 	return fmt.Sprintf("blocks=%t storesLate=%t rateLimit=%+v deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
-		"hasSessions=%t maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
+		"hasSessions=%t promisesInCard=%t maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
 		t.holdsResponse, t.storesLate, t.rateLimit, t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
-		t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
+		t.promisesInCard, t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
 }
 
 // maxInFlight returns the limit of the agent's RemoteAgent for open sends.
@@ -117,7 +120,7 @@ func (t traits) maxInFlight() int32 {
 
 // responseTimeout returns how long the operator promises to wait for the response to a message.
 func (t traits) responseTimeout() time.Duration {
-	if t.deduplicates {
+	if t.seemsToDeduplicate() {
 		return cmp.Or(t.limits.AttemptTimeout.Duration, defaultAttemptTimeout)
 	}
 	return cmp.Or(t.limits.AttemptTimeout.Duration, time.Hour)
@@ -179,7 +182,10 @@ func (a *agent) register() *agent {
 	spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll
 	spec.Contract.TaskLookup.Mode = a.lookup
 	spec.Updates.PollInterval.Duration = a.pollInterval
-	if a.deduplicates {
+	if a.promisesInCard {
+		spec.Interfaces = nil
+		spec.CardURL = "http://" + a.address + "/card.json"
+	} else if a.deduplicates {
 		spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
 	}
 	if a.hasSessions {
@@ -262,6 +268,8 @@ func (a *agent) isPoll(c call) bool {
 // handle carries out a call. It returns a result, or an error code. The caller holds the mutex.
 func (a *agent) handle(c call) (result any, code int) {
 	switch c.method {
+	case methodGetCard:
+		return a.card(), 0
 	case methodListTasks:
 		return a.handleListTasks(c)
 	case methodSendMessage:

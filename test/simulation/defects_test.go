@@ -51,6 +51,12 @@ var plantedDefects = []defects.Defect{
 		Statement: "return nil",
 	},
 	{
+		Name:      "a replay trusts an old card",
+		File:      "../../internal/outbox/recover_promise.go",
+		Function:  "requireCurrentPromise",
+		Statement: "return nil",
+	},
+	{
 		Name:      "a call's slot wakes nobody",
 		File:      "../../internal/flowcontrol/fair/queue.go",
 		Function:  "TryAcquire",

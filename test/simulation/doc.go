@@ -35,6 +35,7 @@
 //	drain_test.go         scenarios in which a manager stops or loses its Lease during such sends
 //	deploy_test.go        scenarios in which an agent restarts, usually behind a draining proxy
 //	crash_test.go         scenarios in which an agent forgets the task of a job that may run twice
+//	card_test.go          scenarios in which a replay depends on the agent's card
 //	ratelimit_test.go     scenarios in which a gateway limits the requests
 //	breaker_test.go       scenarios in which an agent or a job keeps failing
 //	errors_test.go        scenarios in which a message gets an error response
@@ -45,7 +46,7 @@
 //	habits_test.go        what the teams do in those schedules
 //	defects_test.go       defects that the simulation has to find
 //
-// The world has no push notifications, streams, agent cards or restores, and the limits of a RemoteAgent never change.
+// The world has no push notifications, streams or restores, and the limits of a RemoteAgent never change.
 //
 // # Rules of the bubble
 //

@@ -173,6 +173,9 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	}
 	rpc := gjson.ParseBytes(body)
 	c := call{method: rpc.Get("method").Str, params: rpc.Get("params"), session: r.Header.Get(sessionHeader)}
+	if r.Method == http.MethodGet {
+		c.method = methodGetCard
+	}
 
 	retryAfter := a.throttle(c)
 	dice := a.w.newDice(a.key, c.method, c.subject())
@@ -268,6 +271,10 @@ func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response 
 
 	out.Header().Set("Content-Type", "application/json")
 	out.WriteHeader(response.status)
+	if c.isForCard() {
+		_, _ = fmt.Fprint(out, response.field("result").Raw)
+		return
+	}
 	_, _ = fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,%s}`, rpcID, response.member)
 }
 

@@ -66,7 +66,7 @@ func (t team) inventScript(name string) script {
 // Authoritative promises that the task is listed soon after that deadline.
 func (t traits) mayOutlastAnAttempt() bool {
 	listsTooLate := t.storesLate && t.lookup == v1alpha1.LookupAuthoritative
-	return t.holdsResponse && !t.deduplicates && !listsTooLate
+	return t.holdsResponse && !t.seemsToDeduplicate() && !listsTooLate
 }
 
 // submit creates a job with random settings in addition to the options.

@@ -297,7 +297,7 @@ func (j *job) wasUnfinishedDuring(from, to time.Time) bool {
 
 // checkDuplicateIsReported checks that a job shows the second task that a gateway has caused, if the agent lists it.
 func (h *history) checkDuplicateIsReported(t *task) {
-	if !t.isRepeated {
+	if !t.isRepeated || t.agent.seemsToDeduplicate() {
 		return
 	}
 

@@ -54,7 +54,7 @@ func inventSchedule(w *world) {
 	maxWatchLag := pick(d, 20*time.Millisecond, 20*time.Millisecond, 2*time.Second)
 	w.changeFaults(func(f *faults) { f.maxWatchLag = maxWatchLag })
 
-	agents := []*agent{w.startAgent(platform, "shared", inventTraits(d))}
+	agents := []*agent{w.startAgent(platform, "shared", mayPromiseInCard(w.newDice("card"), inventTraits(d)))}
 	if d.chance(25) {
 		agents = append(agents, w.startAgent(travel, "own", inventTraits(d)))
 	}
@@ -143,6 +143,17 @@ func inventTraits(d dice) traits {
 		t.rateLimit = rateLimit{perMinute: pick[int32](d, 30, 60), evenlySpaced: d.chance(50)}
 		t.limits.RequestsPerMinute = t.rateLimit.perMinute
 	}
+	return t
+}
+
+// mayPromiseInCard moves half of the promises to deduplicate into the card, and gives a few ordinary agents a stale one.
+func mayPromiseInCard(d dice, t traits) traits {
+	percent := 15
+	if t.deduplicates {
+		percent = 50
+	}
+
+	t.promisesInCard = d.chance(percent)
 	return t
 }
 

@@ -218,10 +218,10 @@ func (h *history) checkReadyHasEvidence(a *agent, previous, v *version) {
 }
 
 // checkProblemsShow checks that an agent isn't Ready if its latest calls have all failed. A send that the operator
-// has ended itself says nothing about the agent.
+// has ended itself says nothing about the agent, and neither does a read of the card.
 func (h *history) checkProblemsShow(a *agent) {
 	contacts := slices.DeleteFunc(a.contactsDuring(h.start, h.end), func(c contact) bool {
-		return c.call.isMessage() && c.lost == callerHungUp
+		return c.call.isForCard() || (c.call.isMessage() && c.lost == callerHungUp)
 	})
 
 	for i := 1; i < len(contacts); i++ {

@@ -51,6 +51,7 @@ func shortScenarios() map[string]func(*world) {
 	return mergeScenarios(
 		backfillScenarios,
 		breakerScenarios,
+		cardScenarios,
 		crashScenarios,
 		endingScenarios,
 		errorScenarios,

@@ -258,7 +258,14 @@ func (r *cardReader) request(ctx context.Context, fetcher *egress.Fetcher, cardU
 		return nil, err
 	}
 
-	return fetcher.Get(ctx, cardURL)
+	document, err := fetcher.Get(ctx, cardURL)
+	if errors.Is(err, egress.StatusError(http.StatusTooManyRequests)) {
+		r.rateLimit.RecordThrottled()
+	} else {
+		r.rateLimit.RecordPassed()
+	}
+
+	return document, err
 }
 
 // validateCard returns an error if the document doesn't look like an agent card.

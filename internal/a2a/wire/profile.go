@@ -20,6 +20,8 @@ type Profile struct {
 	Deduplicates bool
 	// Retention is how long after the first attempt the agent deduplicates.
 	Retention time.Duration
+	// PromisedByCard is true if Deduplicates comes from an earlier read of the agent's card, rather than from the spec.
+	PromisedByCard bool
 
 	// Lookup specifies what it proves if ListTasks doesn't show a message.
 	Lookup v1alpha1.LookupMode
@@ -86,4 +88,6 @@ const (
 	ListContext Operation = "ListContext"
 	// Ping is a GetTask for a task that doesn't exist. It shows whether the agent is up.
 	Ping Operation = "Ping"
+	// CheckCard is a read of the agent's card whose outcome is Absent unless the card still promises to deduplicate.
+	CheckCard Operation = "CheckCard"
 )

@@ -1,0 +1,81 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package agentpool
+
+import (
+	"context"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// This file has the checks that precede a message and concern the whole agent, so that Delegations can share them.
+
+// Ping returns the result of a ping that began after Ping was called.
+func (a *Agent) Ping(ctx context.Context, options agentclient.CallOptions) wire.Result {
+	return a.share(ctx, a.state.pings, func() wire.Result { return a.Client.With(options).Ping(ctx) })
+}
+
+// CheckCard returns the result of a read of the card that began after CheckCard was called. The outcome is Accepted if
+// the card still promises to deduplicate for a.Retention, and Absent if it doesn't.
+func (a *Agent) CheckCard(ctx context.Context, options agentclient.CallOptions) wire.Result {
+	return a.share(ctx, a.state.cardChecks, func() wire.Result { return a.readPromise(ctx, options) })
+}
+
+// readPromise doesn't verify a signature, because it accepts nothing that discovery hasn't verified.
+func (a *Agent) readPromise(ctx context.Context, options agentclient.CallOptions) wire.Result {
+	creds, err := a.pool.Credentials.For(ctx, a.remoteAgent)
+	if err != nil {
+		return wire.Result{Outcome: wire.NotSent, Code: wire.CodeCredentialsUnavailable}
+	}
+
+	cardOptions := agentclient.CardOptions{History: &a.state.secrets, RateLimit: options.RateLimit}
+	card, err := agentclient.FetchCard(ctx, a.pool.Network(creds.TLS), a.remoteAgent, creds, cardOptions)
+	if err != nil {
+		return agentclient.ClassifyCardError(ctx, err)
+	}
+
+	if card.Retention < a.Retention {
+		return wire.Result{Outcome: wire.Absent}
+	}
+	return wire.Result{Outcome: wire.Accepted}
+}
+
+// sharedCheck holds the latest result of a check, and doubles as a lock: whoever has received from it may run the next.
+type sharedCheck chan checkResult
+
+type checkResult struct {
+	wire.Result
+	client *agentclient.Client
+	began  time.Time
+}
+
+func newSharedCheck() sharedCheck {
+	check := make(sharedCheck, 1)
+	check <- checkResult{}
+
+	return check
+}
+
+// share returns the result of run, or that of another caller's run which began in the meantime.
+func (a *Agent) share(ctx context.Context, check sharedCheck, run func() wire.Result) wire.Result {
+	requested := a.pool.Clock.Now()
+
+	var latest checkResult
+	select {
+	case latest = <-check:
+	case <-ctx.Done():
+		return wire.Result{Outcome: wire.NotSent, Code: wire.CodeTimeout}
+	}
+	defer func() { check <- latest }()
+
+	reusable := latest.client == a.Client && latest.began.After(requested)
+	if !reusable {
+		began := a.pool.Clock.Now()
+		latest = checkResult{Result: run(), client: a.Client, began: began}
+	}
+
+	return latest.Result
+}
