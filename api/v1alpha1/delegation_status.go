@@ -76,6 +76,7 @@ type DelegationStatus struct {
 	StateTime *metav1.MicroTime `json:"stateTime,omitempty"`
 	// stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
 	// If that message is an open question, it is in status.question instead.
+	// If a task fails without a message, this field has its last words, which are labeled as such.
 	// +optional
 	// +kubebuilder:validation:MaxLength=4096
 	StateMessage string `json:"stateMessage,omitempty"`

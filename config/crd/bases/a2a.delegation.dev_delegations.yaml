@@ -401,6 +401,7 @@ spec:
                 description: |-
                   onUnknown specifies what happens if the operator can't determine whether the agent has the message. Escalate
                   waits for the user. Resend sends the message again, up to five times, and each resend may create another task.
+                  Together with retry, Resend also covers a task that the agent has lost.
                 enum:
                 - Escalate
                 - Resend
@@ -541,14 +542,15 @@ spec:
                   rule: has(self.attempt) || (has(self.taskId) && self.action != 'Adopt')
               retry:
                 description: |-
-                  retry runs the job again if the agent reports its task as failed.
+                  retry runs the job again if the agent reports its task as failed. A failed task may have done part of its work.
+                  With onUnknown: Resend, it also runs the job again if the agent loses the task, which may have done all of it.
                   The Delegation is Pending in between, and Failed only after the last retry.
                   Changing it doesn't restart a Delegation that has finished.
                 properties:
                   backoff:
                     default: 30s
-                    description: backoff is the delay before each retry, such as 30s
-                      or 1h30m.
+                    description: backoff is the delay before the retry of a failed
+                      task, such as 30s or 1h30m.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -572,7 +574,7 @@ spec:
               retryRequest:
                 description: |-
                   retryRequest is a user's request to run a Failed, Rejected or Undelivered job again.
-                  It is set by kubectl delegation retry.
+                  It is set by kubectl delegation retry. A failed task may have done part of its work.
                 properties:
                   author:
                     description: |-
@@ -1608,6 +1610,7 @@ spec:
                 description: |-
                   stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
                   If that message is an open question, it is in status.question instead.
+                  If a task fails without a message, this field has its last words, which are labeled as such.
                 maxLength: 4096
                 type: string
               stateTime:

@@ -487,6 +487,7 @@ spec:
                         description: |-
                           onUnknown specifies what happens if the operator can't determine whether the agent has the message. Escalate
                           waits for the user. Resend sends the message again, up to five times, and each resend may create another task.
+                          Together with retry, Resend also covers a task that the agent has lost.
                         enum:
                         - Escalate
                         - Resend
@@ -558,14 +559,15 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       retry:
                         description: |-
-                          retry runs the job again if the agent reports its task as failed.
+                          retry runs the job again if the agent reports its task as failed. A failed task may have done part of its work.
+                          With onUnknown: Resend, it also runs the job again if the agent loses the task, which may have done all of it.
                           The Delegation is Pending in between, and Failed only after the last retry.
                           Changing it doesn't restart a Delegation that has finished.
                         properties:
                           backoff:
                             default: 30s
-                            description: backoff is the delay before each retry, such
-                              as 30s or 1h30m.
+                            description: backoff is the delay before the retry of
+                              a failed task, such as 30s or 1h30m.
                             maxLength: 64
                             type: string
                             x-kubernetes-validations:
