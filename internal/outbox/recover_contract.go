@@ -56,8 +56,10 @@ func (dec *decision) agentRequestedReplay() bool {
 		return false
 	}
 
+	// The status keeps an error during the next attempt, but without its end time.
+	isAboutLatestAttempt := dec.isAttemptInStatus() && dec.status.Delivery.LastError.EndTime != nil
 	recent := dec.Now.Before(dec.attempt.Deadline.Add(requestedReplayWindow))
-	return recent && dec.attempt.Contract.DeduplicatedUntil.IsZero()
+	return isAboutLatestAttempt && recent && dec.attempt.Contract.DeduplicatedUntil.IsZero()
 }
 
 // maySendSameMessage reports whether a replay is still wanted, and would have the same meaning, encoding and endpoint

@@ -95,6 +95,14 @@ func TestAReplayNeedsTheEndpointAndContractOfTheAttempt(t *testing.T) {
 			},
 			wantCall: wire.ListTasks,
 		},
+		"InProgress permits no replay of a later attempt, which the agent may have accepted": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.InProgress)
+				w.JournalAttemptBy("other", 2)
+				w.SetClock(timeout)
+			},
+			wantCall: wire.ListTasks,
+		},
 		"InProgress permits no replay an hour later": {
 			given: func(w *world) {
 				w.RecordAttempt(1, wire.InProgress)
