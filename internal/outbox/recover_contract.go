@@ -35,7 +35,7 @@ func (dec *decision) currentContract() record.Contract {
 // canReplay reports whether the agent is certain to deduplicate the message if it is sent again now. It is false if the
 // message was withdrawn, or if the agent has refused a replay or lost track of the message. Recovery then uses lookups.
 func (dec *decision) canReplay() bool {
-	if dec.hasLastError(wire.CodeReplayRefused) || dec.record.IsIDUnresolved() {
+	if dec.record.IsReplayFutile() {
 		return false
 	}
 	return dec.maySendSameMessage() && dec.Now.Before(dec.lastReplayTime())

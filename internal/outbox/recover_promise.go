@@ -46,6 +46,10 @@ func (dec *decision) planUnreadableCard(check freshResult) Step {
 	}
 
 	report := dec.explain(textCardUnreadable, "cause", dec.failureCause(check.CallResult))
+	if dec.keepsFailing(check.CallResult) {
+		report = dec.explainLastingFailure(textCanNeverReadCard, check.CallResult)
+	}
+
 	return dec.planInDoubt(dec.explainError(check.Code, report), check.untilNext)
 }
 

@@ -45,7 +45,11 @@ func UsageOf(summary *record.Summary) Usage {
 	}
 
 	if rec.Delivery == record.InDoubt {
-		return usageInDoubt(rec)
+		usage := usageInDoubt(rec)
+		if awaitsReplay(rec) {
+			usage.TaskUntil = untilChanged
+		}
+		return usage
 	}
 
 	running := rec.Delivery == record.Accepted && summary.OpenQuestion() == nil
@@ -70,6 +74,15 @@ func usageInDoubt(rec *record.Record) Usage {
 	default:
 		return usageOfCall(rec.Attempt.Deadline)
 	}
+}
+
+// awaitsReplay reports whether a job in doubt is waiting only for its agent in order to be replayed. A replay bypasses
+// the queue and may start the task, so the job has to keep its place however long that takes.
+func awaitsReplay(rec *record.Record) bool {
+	if rec.Attempt.Contract.DeduplicatedUntil.IsZero() || rec.IsReplayFutile() {
+		return false
+	}
+	return !rec.Spec.Suspend && !rec.IsStopped() && !isStalledOnItsOwn(&rec.Status)
 }
 
 // usageOfCall returns the usage of an attempt whose call may be open, in this process or in another.

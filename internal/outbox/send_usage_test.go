@@ -50,6 +50,13 @@ func TestUsageOf(t *testing.T) {
 			given: func(w *world) { w.RecordAttempt(1, wire.Ambiguous) },
 			want:  Usage{TaskUntil: stampTimeRoundedUp(start).Add(time.Minute)},
 		},
+		"a job keeps counting until it can be replayed": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.Ambiguous)
+			},
+			want: Usage{TaskUntil: untilChanged},
+		},
 		"a message that the agent says is in progress keeps counting": {
 			given: func(w *world) {
 				w.EnableDeduplication()

@@ -212,6 +212,15 @@ var (
 			"which is sent again only if its card still promises to deduplicate",
 	}
 
+	textCanNeverReadCard = reportTemplate{
+		reason:  v1alpha1.ReasonAgentError,
+		phase:   v1alpha1.PhaseSending,
+		sticky:  true,
+		summary: "card unavailable",
+		message: "the agent's card couldn't be read for five minutes ({error}). The agent may have the message, " +
+			"which is sent again only if the card still promises to deduplicate",
+	}
+
 	textSourceChange = reportTemplate{
 		reason:  v1alpha1.ReasonInputChanged,
 		phase:   v1alpha1.PhaseSending,

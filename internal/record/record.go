@@ -244,6 +244,11 @@ func (r *Record) IsIDUnresolved() bool {
 	return r.Status.Delivery.LastError.Code == wire.CodeReplayUnresolved
 }
 
+// IsReplayFutile reports whether the agent has refused a replay of the latest message, or has lost track of it.
+func (r *Record) IsReplayFutile() bool {
+	return r.Status.Delivery.LastError.Code == wire.CodeReplayRefused || r.IsIDUnresolved()
+}
+
 // AttemptsInRetry returns the number of attempts in the latest retry.
 func (r *Record) AttemptsInRetry() int32 {
 	if r.Attempt == nil {

@@ -36,6 +36,7 @@ var cardScenarios = map[string]func(*world){
 
 		a.submit(books, script{Name: "pay", Work: time.Second})
 		w.expectPhaseAfter(10*time.Minute, "pay", v1alpha1.PhaseSending)
+		w.expectReason("pay", v1alpha1.ReasonAgentError)
 		a.expectArrivals(1)
 
 		a.setPage(0, nil)

@@ -6,19 +6,22 @@ package agentclient
 import (
 	"context"
 	"errors"
+	"net/http"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // ClassifyCardError converts an error that FetchCard has returned under ctx into the result of a call. The outcome is
-// Unauthorized or Ambiguous, because a card that can't be read neither confirms nor withdraws a promise.
+// never conclusive, because a card that can't be read neither confirms nor withdraws a promise.
 func ClassifyCardError(ctx context.Context, err error) wire.Result {
 	status, hasStatus := errors.AsType[egress.StatusError](err)
 
 	switch {
 	case errors.Is(err, ErrCardRefused):
 		return wire.Result{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized}
+	case status == http.StatusTooManyRequests:
+		return wire.Result{Outcome: wire.NotSent, Code: wire.CodeTooManyRequests}
 	case hasStatus:
 		return ambiguous(statusName(int(status)), err.Error())
 	case errors.Is(err, ErrCardInvalid), errors.Is(err, egress.ErrStatus):
