@@ -211,8 +211,14 @@ func (c *call) restError(cause *proxyError, err error) *response {
 	}))
 }
 
-// details returns the google.rpc error details, most specific first.
+// details returns the google.rpc error details, most specific first. They name the message, so that the error isn't
+// taken for the refusal of another message if the client is an agent that relays it.
 func (e *proxyError) details(messageID string) []object {
+	metadata := object{}
+	if messageID != "" && len(messageID) <= maxKeyBytes {
+		metadata["messageId"] = messageID
+	}
+
 	var details []object
 	if e.reason != "" {
 		details = append(details, object{
@@ -220,7 +226,7 @@ func (e *proxyError) details(messageID string) []object {
 			"@type":    dedup.ReasonDomain + "/google.rpc.ErrorInfo",
 			"domain":   dedup.ReasonDomain,
 			"reason":   e.reason,
-			"metadata": object{"messageId": messageID},
+			"metadata": metadata,
 		})
 	}
 
@@ -229,8 +235,9 @@ func (e *proxyError) details(messageID string) []object {
 	}
 
 	return append(details, object{
-		"@type":  "type.googleapis.com/google.rpc.ErrorInfo",
-		"domain": a2a.ProtocolDomain,
-		"reason": a2a.ErrorReason(e.class),
+		"@type":    "type.googleapis.com/google.rpc.ErrorInfo",
+		"domain":   a2a.ProtocolDomain,
+		"reason":   a2a.ErrorReason(e.class),
+		"metadata": metadata,
 	})
 }

@@ -66,6 +66,16 @@ func TestOperatorTakesUnreachableLegacyAgentAsAmbiguous(t *testing.T) {
 	}
 }
 
+func TestErrorWithoutReasonNamesItsMessage(t *testing.T) {
+	forEachOperation(t, func(t *testing.T, op operation) {
+		proxy := startProxy(t, startForbiddenAgent(t), withRESTPath)
+
+		resp := op.send(t, proxy, withParam(hello, `"tenant":"`+strings.Repeat("t", 2000)+`"`))
+
+		resp.wantMention(t, `"metadata":{"messageId":"m-1"}`)
+	})
+}
+
 func newLegacyOperatorClient(t *testing.T, proxy string) *agentclient.Client {
 	t.Helper()
 

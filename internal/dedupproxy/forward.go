@@ -194,7 +194,7 @@ func (c *call) drainOnClose(ctx context.Context, cancel context.CancelCauseFunc,
 
 // classify returns the verdict on a response body or a stream event.
 func (c *call) classify(status int, body string) verdict {
-	result, reply := agentclient.ClassifyForwarded(c.rpcID, c.legacy, status, body)
+	result, reply := agentclient.ClassifyForwarded(c.messageID, c.rpcID, c.legacy, status, body)
 
 	// VoltAgent reports any SyntaxError during its work as a ParseError. After a real one, it wouldn't know the id.
 	legacyParseError := c.legacy && result.Code == "ParseError"

@@ -116,6 +116,55 @@ func TestInternalErrorKeepsMessageInDoubtDespiteStatus(t *testing.T) {
 	}
 }
 
+func TestRelayedErrorKeepsMessageInDoubt(t *testing.T) {
+	tests := map[string]struct {
+		status  int
+		rpcCode int
+		reason  string
+	}{
+		"a restart with 200":    {status: http.StatusOK, rpcCode: -32000, reason: reasonAgentRestarting},
+		"a restart with 429":    {status: http.StatusTooManyRequests, rpcCode: -32000, reason: reasonAgentRestarting},
+		"a message in progress": {status: http.StatusConflict, rpcCode: -32000, reason: reasonInProgress},
+		"invalid params":        {status: http.StatusBadRequest, rpcCode: -32602, reason: reasonMismatch},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			forEachOperation(t, func(t *testing.T, op operation) {
+				detail := fmt.Sprintf(`{"domain":"a2a.delegation.dev","reason":%q,"metadata":{"messageId":"other"}}`, tc.reason)
+				relayed := fmt.Sprintf(`{"id":7,"error":{"code":%d,"message":"step 2","data":[%s]}}`, tc.rpcCode, detail)
+				if !op.isJSONRPC() {
+					relayed = `{"error":{"message":"step 2","details":[` + detail + `]}}`
+				}
+				agent := startAgent(t, func(e *exchange) {
+					e.execute()
+					e.respond(tc.status, relayed)
+				})
+				proxy := startProxy(t, agent.url, withoutLookup)
+
+				op.send(t, proxy, hello)
+				retried := op.send(t, proxy, hello)
+
+				retried.wantReason(t, reasonOutcomeUnknown)
+				agent.wantExecutions(t, 1)
+			})
+		})
+	}
+}
+
+func TestMessageThatAgentRefusesByItsIDIsForgotten(t *testing.T) {
+	agent := startAgent(t, func(e *exchange) {
+		if e.messageNumber == 1 {
+			e.respond(http.StatusOK, `{"id":7,"error":{"code":-32602,"data":[{"metadata":{"messageId":"m-1"}}]}}`)
+		}
+	})
+	proxy := startProxy(t, agent.url, withoutLookup)
+
+	rpcSend.send(t, proxy, hello)
+	retried := rpcSend.send(t, proxy, hello)
+
+	retried.wantAnyTask(t)
+}
+
 func TestUnusualResultIsRecorded(t *testing.T) {
 	results := map[string]string{
 		"a message with the request's id": `{"message":{"messageId":"m-1","role":"ROLE_AGENT","parts":[{"text":"paid"}]}}`,

@@ -24,6 +24,7 @@ func TestLookupFindsTaskAfterLostResponse(t *testing.T) {
 		"a closed connection": (*exchange).disconnect,
 		"HTTP 503":            func(e *exchange) { e.respond(http.StatusServiceUnavailable, "no") },
 		"HTTP 408":            func(e *exchange) { e.respond(http.StatusRequestTimeout, "no") },
+		"HTTP 424":            func(e *exchange) { e.respond(http.StatusFailedDependency, "no") },
 		"HTTP 303":            func(e *exchange) { e.respond(http.StatusSeeOther, "", "Location", "/done") },
 		"an HTML page":        func(e *exchange) { e.respond(http.StatusOK, "<p>", "Content-Type", "text/html") },
 		"a truncated body":    func(e *exchange) { e.respond(http.StatusOK, wrongTask, "Content-Length", "1000") },

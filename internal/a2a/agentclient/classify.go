@@ -67,7 +67,9 @@ func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, 
 	case body.contradicts(status):
 		return wire.Ambiguous, wire.CodeInvalidResponse
 
-	// Whatever the status, the agent may be relaying its model's error after a tool has run.
+	// Whatever the status, the agent may be relaying another agent's error, or its model's, after a tool has run.
+	case body.hasError(wire.CodeRelayedError):
+		return wire.Ambiguous, wire.CodeRelayedError
 	case req.isMessage() && body.hasError(wire.CodeInternalError):
 		return wire.Ambiguous, wire.CodeInternalError
 

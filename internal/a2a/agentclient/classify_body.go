@@ -59,11 +59,11 @@ func parseBody(req *request, resp response) parsedBody {
 	}
 
 	envelope := asObject(value)
+	errorMember := envelope.get("error")
 	if answersOtherRequest(envelope, req) {
-		return parsedBody{text: "the response has the id of another request"}
+		return parseOtherResponse(req, resp.status, errorMember)
 	}
 
-	errorMember := envelope.get("error")
 	hasError := len(asObject(errorMember)) > 0 || errorMember.Type == gjson.String
 	// An empty object is a valid payload only outside JSON-RPC.
 	isBarePayload := value.IsObject() && (len(envelope) > 0 || req.id == "")
@@ -86,6 +86,16 @@ func parseBody(req *request, resp response) parsedBody {
 	default:
 		return parseError(req, resp.status, value)
 	}
+}
+
+// parseOtherResponse parses the response to another request. Only a relayed error counts, because an agent may pass on
+// a whole response, whose status would otherwise be taken for a refusal.
+func parseOtherResponse(req *request, status int, errorMember gjson.Result) parsedBody {
+	if body := parseError(req, status, errorMember); body.hasError(wire.CodeRelayedError) {
+		return body
+	}
+
+	return parsedBody{text: "the response has the id of another request"}
 }
 
 // parseNonJSON keeps whatever helps to explain a body that isn't JSON.

@@ -6,6 +6,7 @@ package agentclient
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +35,8 @@ const (
 
 // dedupReasonPrefix starts the error reasons of a deduplicating agent or proxy.
 const dedupReasonPrefix = "MESSAGE_"
+
+const reasonAgentRestarting = "MESSAGE_AGENT_RESTARTING"
 
 // protocolError is an A2A or JSON-RPC error.
 type protocolError struct {
@@ -73,7 +76,7 @@ var protocolErrors = []protocolError{
 	{0, "MESSAGE_ID_MISMATCH", wire.Refused, wire.CodeDigestMismatch},
 	{0, "MESSAGE_OUTCOME_UNKNOWN", wire.Unresolved, wire.CodeReplayUnresolved},
 	// A draining proxy returns this for a message that it hasn't accepted before.
-	{0, "MESSAGE_AGENT_RESTARTING", wire.NotSent, wire.CodeAgentRestarting},
+	{0, reasonAgentRestarting, wire.NotSent, wire.CodeAgentRestarting},
 }
 
 // parseError parses an error in JSON-RPC or AIP-193 format. If it isn't a protocol error, the err field of the result
@@ -89,6 +92,11 @@ func parseError(req *request, status int, value gjson.Result) parsedBody {
 		text:       serverErrorText(value),
 		rpcCode:    members.get("code").Int(),
 		retryDelay: details.retryDelay,
+	}
+
+	if req.isMessage() && details.areRelayed(req.messageID, status) {
+		body.err = &protocolError{outcome: wire.Ambiguous, code: wire.CodeRelayedError}
+		return body
 	}
 
 	// A deduplicator's reason takes precedence over the code, which can only name the closest class of errors.
@@ -193,6 +201,8 @@ func genericRefusal() *protocolError {
 type errorDetails struct {
 	// reasons are those from A2A's domain and from deduplicators.
 	reasons []string
+	// messageIDs are the messages that the details name.
+	messageIDs []string
 	// fromA2A is true if a reason is from A2A's domain.
 	fromA2A bool
 	// temporary is true if the details invite a retry.
@@ -225,6 +235,10 @@ func (d *errorDetails) addOne(detail object) {
 	}
 
 	metadata := detail.object("metadata")
+	if id := metadata.text("messageId"); id != "" {
+		d.messageIDs = append(d.messageIDs, id)
+	}
+
 	milliseconds := cmp.Or(metadata.get("retryAfterMs").String(), detail.get("retryAfterMs").String())
 	delayText := cmp.Or(detail.text("retryDelay"), milliseconds+"ms")
 	if delay, err := time.ParseDuration(delayText); err == nil {
@@ -236,6 +250,16 @@ func (d *errorDetails) addOne(detail object) {
 	if strings.HasSuffix(cmp.Or(metadata.text("reason"), reason), "_SEND_NOT_ACCEPTED") {
 		d.temporary = true
 	}
+}
+
+// areRelayed reports whether the details come from another agent, which the agent called while working on the message.
+func (d *errorDetails) areRelayed(messageID string, status int) bool {
+	if slices.ContainsFunc(d.messageIDs, func(id string) bool { return id != messageID }) {
+		return true
+	}
+
+	// The agent may have reused the messageId for its own call, but a draining proxy always responds with 429.
+	return slices.Contains(d.reasons, reasonAgentRestarting) && status != http.StatusTooManyRequests
 }
 
 // knownError returns the error for the first known reason that has the prefix, or nil if there is none.

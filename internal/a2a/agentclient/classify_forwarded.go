@@ -23,7 +23,9 @@ const statusClientClosedRequest = 499
 // rpcID is the request's JSON-RPC id, if any, and legacy is true for A2A 0.3.
 //
 // An Accepted result comes with either a Task that has only its ID, or the JSON of the agent's direct message.
-func ClassifyForwarded(rpcID gjson.Result, legacy bool, status int, body string) (result wire.Result, message string) {
+func ClassifyForwarded(
+	messageID string, rpcID gjson.Result, legacy bool, status int, body string,
+) (result wire.Result, message string) {
 	// Compare numeric ids as floats, because agents round large numbers.
 	responseID := gjson.Get(body, "id")
 	bothNumeric := responseID.Type == gjson.Number && rpcID.Type == gjson.Number
@@ -34,6 +36,7 @@ func ClassifyForwarded(rpcID gjson.Result, legacy bool, status int, body string)
 	now := time.Now()
 	req := &request{
 		id:        rpcID.String(),
+		messageID: messageID,
 		url:       &url.URL{},
 		deadline:  now, // marks the request as a message
 		legacy:    legacy,
@@ -92,9 +95,10 @@ func acceptedTaskID(id string) wire.Result {
 	return wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: strings.Clone(id)}}
 }
 
-// isCorrectableStatus reports whether a status is a client error other than a timeout or a disconnect.
+// isCorrectableStatus reports whether a status is a client error that precedes any work. A timeout,
+// a failed dependency and a disconnect may follow it.
 func isCorrectableStatus(status int) bool {
-	if status == http.StatusRequestTimeout {
+	if status == http.StatusRequestTimeout || status == http.StatusFailedDependency {
 		return false
 	}
 	return status >= http.StatusBadRequest && status < statusClientClosedRequest

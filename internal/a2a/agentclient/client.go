@@ -220,6 +220,7 @@ func (c *Client) sendMessage(
 	if err != nil {
 		return classifyEncodingError(err)
 	}
+	encoded.messageID = req.Message.ID
 	encoded.deadline = deadline
 	encoded.wait = options.Wait
 	encoded.onWritten = options.OnWritten

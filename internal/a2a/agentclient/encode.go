@@ -44,6 +44,8 @@ type request struct {
 	// grpcResponse receives the response to grpcRequest.
 	grpcResponse proto.Message
 
+	// messageID is the message's id on the wire. It is empty for other calls.
+	messageID string
 	// taskID is the task that a poll or a cancellation names. It is empty for other calls.
 	taskID string
 	// ping is true for the request of Client.Ping.

@@ -34,6 +34,7 @@ var responseCauses = map[Code]string{
 	CodeResponseTooLarge:  "response too large",
 	CodeInvalidResponse:   "invalid response",
 	CodeRedirected:        "request redirected",
+	CodeRelayedError:      "error relayed from another agent",
 	CodeReplayRefused:     "replay refused",
 	CodeReplayUnresolved:  "outcome lost by the agent",
 }

@@ -56,6 +56,7 @@ const (
 	CodeTaskMismatch       Code = "ForeignTask"     // it holds a different task than was requested
 	CodeInternalError      Code = "InternalError"
 	CodeServerError        Code = "ServerError"
+	CodeRelayedError       Code = "RelayedError" // the agent passed on the error of another agent that it called
 	CodeBadGateway         Code = "BadGateway"
 	CodeServiceUnavailable Code = "ServiceUnavailable"
 	CodeGatewayTimeout     Code = "GatewayTimeout"

@@ -81,6 +81,7 @@ var healthByCode = map[Code]Health{
 	CodeTaskMismatch:            Up,
 	CodeInternalError:           Up,
 	CodeServerError:             Up,
+	CodeRelayedError:            Up,
 	CodeInProgress:              Up,
 	CodeReplayRefused:           Up,
 	CodeReplayUnresolved:        Up,
@@ -95,8 +96,9 @@ var gatewayStatuses = []int{http.StatusBadGateway, http.StatusServiceUnavailable
 
 // Health returns what the call proves about the agent's health.
 func (r *Result) Health() Health {
-	// A gateway may add an InternalError, but only the agent returns an error that proves something.
-	if r.Outcome == Ambiguous && slices.Contains(gatewayStatuses, r.HTTPStatus) {
+	// A gateway may add an InternalError, but only the agent returns an error that proves something, or relays one.
+	mayBeFromGateway := r.Outcome == Ambiguous && r.Code != CodeRelayedError
+	if mayBeFromGateway && slices.Contains(gatewayStatuses, r.HTTPStatus) {
 		return Down
 	}
 
