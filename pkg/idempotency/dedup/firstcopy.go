@@ -87,7 +87,7 @@ func outcomeOf(event a2a.Event) (Outcome, error) {
 	return Outcome{TaskID: event.TaskInfo().TaskID}, nil
 }
 
-// recordFailure deletes the row if the message certainly left no task, so that a retry runs.
+// recordFailure deletes the row if the message certainly had no effect, so that a retry runs.
 func (f *firstCopy) recordFailure(ctx context.Context, failure error) {
 	table := f.ticket.table
 	if errors.Is(failure, a2a.ErrUnsupportedOperation) {
@@ -97,13 +97,20 @@ func (f *firstCopy) recordFailure(ctx context.Context, failure error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	// Without tracking, writes to the task store go unnoticed, and only a rejection proves that there were none.
-	leftNoTask := !f.mayHaveTask && (table.tracksTasks() || isRejection(failure))
-	if !leftNoTask {
+	if f.mayHaveTask {
 		return
 	}
 
-	if err := f.ticket.ForgetMessage(ctx); err != nil {
+	var err error
+	switch {
+	case isRelayed(failure, f.ticket.claim.Key.MessageID):
+		// An open row isn't enough: with tracking, the next copy would find no task, and run.
+		err = f.ticket.Bind(ctx, Outcome{Message: json.RawMessage(relayedOutcome)})
+	case table.tracksTasks(), isRejection(failure):
+		// Without tracking, writes to the task store go unnoticed, and only a rejection proves that there were none.
+		err = f.ticket.ForgetMessage(ctx)
+	}
+	if err != nil {
 		f.ticket.warn("can't record a message's outcome", err)
 	}
 }

@@ -21,7 +21,8 @@ var errUnavailable = fmt.Errorf("%w: deduplication is unavailable: send the same
 // otherwise receive another caller's task. Authentication must run before this handler, not inside next.
 //
 // A duplicate immediately returns the task in its current state, or the stored direct response. On a stream, that is
-// the only event. If next rejects a message, the table forgets it and the client may retry.
+// the only event. If next rejects a message, the table forgets it and the client may retry. If next returns the
+// error of another agent instead of a task, duplicates fail with [ErrOutcomeUnknown].
 func Handler(next a2asrv.RequestHandler, table *Table, principal Principal) a2asrv.RequestHandler {
 	return &handler{RequestHandler: next, table: table, principal: principal}
 }
@@ -35,7 +36,7 @@ type handler struct {
 func (h *handler) SendMessage(ctx context.Context, req *a2a.SendMessageRequest) (a2a.SendMessageResult, error) {
 	ticket, outcome, err := h.admit(ctx, req)
 	if err != nil {
-		return nil, err
+		return nil, withMessageID(err, req)
 	}
 	if ticket == nil {
 		return h.replay(ctx, req, outcome)
@@ -58,7 +59,7 @@ func (h *handler) SendStreamingMessage(ctx context.Context, req *a2a.SendMessage
 	return func(yield func(a2a.Event, error) bool) {
 		ticket, outcome, err := h.admit(ctx, req)
 		if err != nil {
-			yield(nil, err)
+			yield(nil, withMessageID(err, req))
 			return
 		}
 		if ticket == nil {
@@ -100,6 +101,9 @@ func (h *handler) admit(ctx context.Context, req *a2a.SendMessageRequest) (*Tick
 	if err != nil {
 		return nil, Outcome{}, h.reject(ctx, key, err)
 	}
+	if string(outcome.Message) == relayedOutcome {
+		return nil, Outcome{}, h.reject(ctx, key, ErrOutcomeUnknown)
+	}
 
 	if ticket != nil && ticket.IsTakeover() {
 		outcome, err = h.recoverOutcome(ctx, ticket, req)
@@ -127,12 +131,15 @@ func (h *handler) keyFor(ctx context.Context, req *a2a.SendMessageRequest) (Key,
 		return Key{}, a2a.NewError(a2a.ErrUnauthenticated, "the caller is unknown: send credentials")
 	}
 
-	hasMessageID := req != nil && req.Message != nil && req.Message.ID != ""
-	if !hasMessageID {
+	if !hasMessageID(req) {
 		return Key{}, a2a.NewError(a2a.ErrInvalidParams, "message.messageId is required")
 	}
 
 	return Key{Tenant: req.Tenant, Principal: principal, MessageID: req.Message.ID}, nil
+}
+
+func hasMessageID(req *a2a.SendMessageRequest) bool {
+	return req != nil && req.Message != nil && req.Message.ID != ""
 }
 
 // replay returns the response to a duplicate.
@@ -152,7 +159,7 @@ func (h *handler) replay(
 
 	task, err := h.GetTask(ctx, query)
 	if err != nil {
-		return nil, fmt.Errorf("get the task of an earlier copy of this message: %w", err)
+		return nil, withMessageID(fmt.Errorf("get the task of an earlier copy of this message: %w", err), req)
 	}
 	return task, nil
 }
