@@ -210,8 +210,12 @@ func (h *Health) observeRefusal(writer conditions.Writer, operation wire.Operati
 		return
 	}
 
-	writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
-		"credentials refused by the agent. Correct spec.authentication or its Secret")
+	message := "credentials refused by the agent. Correct spec.authentication or its Secret"
+	if result.Code == wire.CodeForbidden {
+		message = "forbidden (403): the agent requires other credentials, or a gateway blocks the request. " +
+			"Check spec.authentication and the gateway's rules"
+	}
+	writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed, message)
 }
 
 func (h *Health) markFailed(

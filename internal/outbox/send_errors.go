@@ -28,6 +28,9 @@ func (dec *decision) deliveryError(result *CallResult) v1alpha1.DeliveryError {
 func errorCode(result *CallResult) wire.Code {
 	switch result.Outcome {
 	case wire.Unauthorized:
+		if result.Code == wire.CodeForbidden {
+			return wire.CodeForbidden
+		}
 		return wire.CodeUnauthorized
 	case wire.WrongEndpoint:
 		return wire.CodeWrongEndpoint
@@ -146,7 +149,7 @@ func (dec *decision) explainFailedCall(result *CallResult, report *record.Report
 // explainError replaces the report's reason and message if credentials or egress rules block the call.
 func (dec *decision) explainError(code wire.Code, report *record.Report) *record.Report {
 	switch code {
-	case wire.CodeUnauthorized, wire.CodeCredentialsRefused:
+	case wire.CodeUnauthorized, wire.CodeForbidden, wire.CodeCredentialsRefused:
 		return inPhase(dec.explainCredentials(code), report.Phase)
 	case wire.CodeEgressDenied:
 		return inPhase(dec.explain(textEgressDenied), report.Phase)
@@ -169,6 +172,10 @@ func (dec *decision) explainCredentials(code wire.Code) *record.Report {
 	identity := dec.Agent.Identity
 
 	switch {
+	case code == wire.CodeForbidden && dec.Delegation.UsesCrossNamespaceAgent():
+		return dec.explain(textCrossNamespaceForbidden)
+	case code == wire.CodeForbidden:
+		return dec.explain(textForbidden)
 	case dec.Delegation.UsesCrossNamespaceAgent():
 		return dec.explain(textCrossNamespaceCredentials, "code", code)
 	case code == wire.CodeCredentialsRefused:

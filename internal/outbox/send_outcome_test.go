@@ -111,6 +111,27 @@ func TestNextStepAfterAFailedAttempt(t *testing.T) {
 			wantReason:    v1alpha1.ReasonAuthenticationFailed,
 			wantDelivered: metav1.ConditionFalse,
 		},
+		"a 403 names a gateway as a possible cause, beside the credentials": {
+			given: func(w *world) {
+				endFirstAttempt(w, wire.Unauthorized)
+				w.Result.Code = wire.CodeForbidden
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAuthenticationFailed,
+			wantMessage: []string{"403", "gateway", "spec.authentication"},
+		},
+		"a 403 from another namespace's agent is for its owner to check": {
+			given: func(w *world) {
+				w.Delegation.Spec.AgentRef = v1alpha1.AgentReference{Name: "finance", Namespace: "agents"}
+				endFirstAttempt(w, wire.Unauthorized)
+				w.Result.Code = wire.CodeForbidden
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAuthenticationFailed,
+			wantMessage: []string{"403", "gateway", "owner"},
+		},
 		"Unauthorized is sent again immediately with new credentials": {
 			given: func(w *world) {
 				w.RecordAttempt(1, wire.Unauthorized)

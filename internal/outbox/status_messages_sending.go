@@ -64,6 +64,22 @@ var (
 			"The owner of RemoteAgent {agent} in namespace {agentNamespace} has to correct them",
 	}
 
+	textForbidden = reportTemplate{
+		reason:  v1alpha1.ReasonAuthenticationFailed,
+		phase:   v1alpha1.PhasePending,
+		summary: "forbidden (403)",
+		message: "forbidden (403): the agent requires other credentials, or a gateway blocks the request. " +
+			"Check spec.authentication of RemoteAgent {agent}, and the gateway's rules",
+	}
+
+	textCrossNamespaceForbidden = reportTemplate{
+		reason:  v1alpha1.ReasonAuthenticationFailed,
+		phase:   v1alpha1.PhasePending,
+		summary: "forbidden (403)",
+		message: "forbidden (403): the agent requires other credentials, or a gateway blocks the request. " +
+			"The owner of RemoteAgent {agent} in namespace {agentNamespace} has to check both",
+	}
+
 	textTokenRefused = reportTemplate{
 		reason:  v1alpha1.ReasonAuthenticationFailed,
 		phase:   v1alpha1.PhasePending,
