@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -25,8 +26,12 @@ import (
 // This file reads and writes DelegationReceipts. They aren't cached, because a cache could miss the receipt of a job
 // that was just deleted, and would grow with their number. Writes therefore must not wait for a cache either.
 
-// receiptTimeout is how long errors in writing a receipt may hold up a deletion.
-const receiptTimeout = 5 * time.Minute
+const (
+	// receiptTimeout is how long errors in writing a receipt may hold up a deletion.
+	receiptTimeout = 5 * time.Minute
+	// maxReceiptLabelBytes limits the labels that a receipt inherits, because a namespace keeps thousands of receipts.
+	maxReceiptLabelBytes = 1 << 10
+)
 
 // getReceipt returns the value of outbox.Related.Receipt.
 func (r *Reconciler) getReceipt(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.DelegationReceipt, error) {
@@ -94,7 +99,13 @@ func (r *Reconciler) leaveReceipt(ctx context.Context, rc *reconciliation, recei
 	}
 	receipt.Spec.MessageDigest = message.DigestSpec(d)
 
-	err := rc.withWritePermit(ctx, func() error { return r.storeReceipt(ctx, receipt) })
+	labels, err := inherit.ReadLabels(ctx, r.APIReader, d)
+	if err != nil {
+		return err
+	}
+	receipt.Labels = inherit.Truncate(labels, maxReceiptLabelBytes)
+
+	err = rc.withWritePermit(ctx, func() error { return r.storeReceipt(ctx, receipt) })
 	if err == nil {
 		return nil
 	}
@@ -127,6 +138,7 @@ func (r *Reconciler) storeReceipt(ctx context.Context, receipt *v1alpha1.Delegat
 		return err
 	}
 
+	stored.Labels = receipt.Labels
 	stored.Spec = receipt.Spec
 	return r.Client.Update(ctx, stored, client.DisableReadYourWritesConsistency)
 }

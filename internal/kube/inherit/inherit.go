@@ -5,6 +5,7 @@
 package inherit
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"path"
@@ -53,8 +54,7 @@ var excludedKeys = []string{
 // Labels merges an object's own labels with those that it inherits from its owner. Its own labels take precedence.
 // The result is a new map, or nil if there are no labels.
 func Labels(owner, own map[string]string) map[string]string {
-	inherited := slices.Sorted(maps.Keys(owner))
-	inherited = slices.DeleteFunc(inherited, isExcluded)
+	inherited := slices.DeleteFunc(shortestFirst(owner), isExcluded)
 	inherited = inherited[:min(len(inherited), maxLabels)]
 	if len(inherited) == 0 && len(own) == 0 {
 		return nil
@@ -78,6 +78,31 @@ func ReadLabels(ctx context.Context, apiReader client.Reader, d *v1alpha1.Delega
 	}
 
 	return Labels(owner.Labels, nil), nil
+}
+
+// Truncate returns the shortest labels whose keys and values fit in maxBytes together.
+func Truncate(labels map[string]string, maxBytes int) map[string]string {
+	kept := map[string]string{}
+	size := 0
+
+	for _, key := range shortestFirst(labels) {
+		size += len(key) + len(labels[key])
+		if size > maxBytes {
+			break
+		}
+		kept[key] = labels[key]
+	}
+
+	return kept
+}
+
+// shortestFirst returns the keys in the order in which labels are kept at a limit. The labels that policies require,
+// such as team, are usually short.
+func shortestFirst(labels map[string]string) []string {
+	return slices.SortedFunc(maps.Keys(labels), func(a, b string) int {
+		bySize := cmp.Compare(len(a)+len(labels[a]), len(b)+len(labels[b]))
+		return cmp.Or(bySize, cmp.Compare(a, b))
+	})
 }
 
 func isExcluded(key string) bool {
