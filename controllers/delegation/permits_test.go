@@ -91,17 +91,45 @@ func TestMessageKeepsItsSlotOnceTheWaitIsOver(t *testing.T) {
 	c.expectPhase(d, v1alpha1.PhaseCompleted)
 }
 
-func TestPostponedJobReleasesItsAdmission(t *testing.T) {
-	r := &Reconciler{Budgets: &flowcontrol.Budgets{}}
-	limits := admission.Limits{Sends: 1}
-	postponed := admission.Job{Name: client.ObjectKey{Namespace: "travel", Name: "trip"}}
-	next := admission.Job{Name: client.ObjectKey{Namespace: "books", Name: "pay"}}
-	r.Budgets.Admission.Admit(postponed, limits)
+func TestPostponedJobHoldsNoPlaceOfAnotherNamespace(t *testing.T) {
+	shared := newCluster(t)
 
-	r.ReleaseWhilePostponed(postponed.Name)
+	cases := map[string]struct {
+		sharedAgent  bool
+		foreignJob   bool
+		wantReleased bool
+	}{
+		"it keeps its admission at its own unshared agent":                {},
+		"it releases its admission at its own shared agent":               {sharedAgent: true, wantReleased: true},
+		"it releases its admission at another namespace's unshared agent": {foreignJob: true, wantReleased: true},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			c := shared.forSubtest(t)
+			ra := c.NewAgent(c.NewNamespace(), unusedURL, func(spec *v1alpha1.RemoteAgentSpec) {
+				if tc.sharedAgent {
+					spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll
+				}
+			})
+			c.Must(c.Client.Get(t.Context(), client.ObjectKeyFromObject(ra), ra)) // waits for the cache
 
-	if got := r.Budgets.Admission.Admit(next, limits); got != admission.Admitted {
-		t.Errorf("the verdict for the next job is %d, want Admitted", got)
+			d := fixtures.Delegation(ra.Namespace, "")
+			if tc.foreignJob {
+				d = fixtures.Delegation(c.NewNamespace(), ra.Namespace)
+			}
+			c.Create(d)
+			postponed := admission.JobOf(c.readCached(d))
+			limits := admission.Limits{Sends: 1}
+			c.Budgets.Admission.Admit(postponed, limits)
+
+			c.ReleaseWhilePostponed(postponed.Name)
+
+			next := admission.Job{Name: client.ObjectKey{Namespace: ra.Namespace, Name: "next"}, Agent: postponed.Agent}
+			released := c.Budgets.Admission.Admit(next, limits) == admission.Admitted
+			if released != tc.wantReleased {
+				t.Errorf("the next job is admitted: %t, want %t", released, tc.wantReleased)
+			}
+		})
 	}
 }
 

@@ -105,8 +105,7 @@ func (r *Reconciler) EstimateReconcileBytes(name types.NamespacedName) int {
 	// The size of a finished Delegation is unknown, so assume a large one.
 	const finishedBytes = 512 << 10
 
-	d, _ := cache.GetDelegation(context.Background(), r.Client, name.Namespace, name.Name,
-		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	d := r.peekDelegation(name)
 
 	switch {
 	case d == nil, canSkipReconcile(d):
@@ -118,11 +117,26 @@ func (r *Reconciler) EstimateReconcileBytes(name types.NamespacedName) int {
 	}
 }
 
-// ReleaseWhilePostponed implements workers.BudgetedReconciler. It releases the Delegation's call slot and its
-// admission, which other namespaces may be waiting for.
+// ReleaseWhilePostponed implements workers.BudgetedReconciler. It releases the Delegation's call slot, and its
+// admission if other namespaces may be waiting for that.
 func (r *Reconciler) ReleaseWhilePostponed(name types.NamespacedName) {
 	r.Budgets.ReleaseSlot(name)
+
+	// At a private agent, the place would only pass to another job of this namespace, which is postponed too. If the
+	// agent is shared later, mapAgent brings the job here again.
+	d := r.peekDelegation(name)
+	if d != nil && r.Agents.IsPrivate(context.Background(), d) {
+		return
+	}
+
 	r.Budgets.Admission.Release(name)
+}
+
+// peekDelegation returns a Delegation without waiting for the cache, or nil. The caller must not modify it.
+func (r *Reconciler) peekDelegation(name types.NamespacedName) *v1alpha1.Delegation {
+	d, _ := cache.GetDelegation(context.Background(), r.Client, name.Namespace, name.Name,
+		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	return d
 }
 
 // ignoreFinished filters out the events of Delegations that need no reconcile: the many finished ones in the initial

@@ -32,6 +32,18 @@ func (p *Pool) CanUse(ctx context.Context, agent types.NamespacedName, namespace
 	return ra != nil, err
 }
 
+// IsPrivate reports whether a Delegation's RemoteAgent is known to serve only the Delegation's namespace. It doesn't
+// wait for the cache, so a work queue may call it.
+func (p *Pool) IsPrivate(ctx context.Context, d *v1alpha1.Delegation) bool {
+	if d.UsesCrossNamespaceAgent() {
+		return false
+	}
+
+	ra := &v1alpha1.RemoteAgent{}
+	err := p.Client.Get(ctx, d.AgentKey(), ra, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	return err == nil && !isShared(ra)
+}
+
 // IsExcluded reports whether a Delegation's RemoteAgent has a task limit, and doesn't allow the Delegation's namespace.
 func (p *Pool) IsExcluded(ctx context.Context, d *v1alpha1.Delegation) (bool, error) {
 	if !d.UsesCrossNamespaceAgent() {

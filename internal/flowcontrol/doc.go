@@ -33,4 +33,7 @@
 //	response memory   other large responses are being read           the storing of such a response
 //
 // For the last three, and for a rate token after its first call, the reconcile blocks. Otherwise it ends.
+//
+// A job that waits for a worker releases its call slot. It keeps its admission only at an unshared agent of its own
+// namespace.
 package flowcontrol

@@ -26,7 +26,7 @@ const (
 type BudgetedReconciler interface {
 	// EstimateReconcileBytes estimates how much memory a reconcile of the object takes.
 	EstimateReconcileBytes(name types.NamespacedName) int
-	// ReleaseWhilePostponed releases whatever is reserved for an object whose reconcile the queue has postponed.
+	// ReleaseWhilePostponed releases what a postponed object has reserved and other namespaces may need.
 	ReleaseWhilePostponed(name types.NamespacedName)
 }
 
