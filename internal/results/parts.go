@@ -181,7 +181,7 @@ func isProse(part Part) bool {
 }
 
 // Join merges consecutive fragments of a text. A streaming agent may return one part, or even one artifact, per word
-// (see TestCollect).
+// (see TestCollect). Separate artifacts stay separate texts, unless they are evidently pieces of one.
 //
 // Only plain text and Markdown are merged, since two CSV tables, for example, don't form one. Files are never merged,
 // and neither are parts that differ in name or metadata.
@@ -191,11 +191,13 @@ func isProse(part Part) bool {
 func Join(parts []Part, message []byte) []Part {
 	var joined []Part
 	for fragments := range runs(parts, isContinuation) {
-		part := fragments[0]
-		if len(fragments) > 1 {
-			part.Content = joinFragments(fragments, message)
+		for _, text := range splitTexts(fragments, message) {
+			part := text[0]
+			if len(text) > 1 {
+				part.Content = joinFragments(text, message)
+			}
+			joined = append(joined, part)
 		}
-		joined = append(joined, part)
 	}
 	return joined
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// A task doesn't show which turn an artifact belongs to. At ADK for JavaScript 2.0, the texts before and after a reply
-// look like two fragments of one text. Only the results that were stored with the question tell them apart.
+// A task doesn't show which turn an artifact belongs to. If the texts before and after a reply are streamed or share a
+// name, they look like pieces of one text. Only the results that were stored with the question tell them apart.
 
 // Turns is the set of texts that a task had already returned when it asked a question. It may be nil.
 type Turns map[turnText]bool
