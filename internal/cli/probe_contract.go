@@ -20,17 +20,18 @@ import (
 )
 
 // deriveContract returns the fields of spec.contract that the evidence decides. MessageID also covers replies, so it
-// needs a trial of them, or the owner's promise. Authoritative is a promise that no trial can show or replace.
-func deriveContract(
-	e evidence, current v1alpha1.Contract, isPromised bool, retention time.Duration,
-) (c v1alpha1.Contract) {
-	first := assessDeduplication(e).answer
+// needs a trial of them. Authoritative is a promise that no trial can show or replace.
+func deriveContract(e evidence, current v1alpha1.Contract, isPromised bool) (c v1alpha1.Contract) {
+	deduplicates := assessDeduplication(e).answer == yes && e.replies.answer == yes
+	// In the spec, a card's promise would outlast the proxy that made it. A declared mode hides what the card promises.
+	cardMayPromise := isPromised || current.Deduplication != nil
+
 	switch {
 	case e.repeatsWork() && isPromised: // otherwise None is the default, and would override a later proxy's card
 		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
-	case first == yes && (e.replies.answer == yes || isPromised):
+	case deduplicates && !cardMayPromise:
 		c.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
-		c.Deduplication.Retention.Duration = retention
+		c.Deduplication.Retention.Duration = cautiousRetention
 	}
 
 	switch {
@@ -93,4 +94,9 @@ func promisedRetention(ra *v1alpha1.RemoteAgent) time.Duration {
 		return 0
 	}
 	return promise.Retention.Duration
+}
+
+// isPromisedByCard reports whether the operator relies on the card's promise to deduplicate.
+func isPromisedByCard(ra *v1alpha1.RemoteAgent) bool {
+	return promisedRetention(ra) > 0 && ra.Status.Deduplication.Source == v1alpha1.DeduplicationAgentCard
 }

@@ -4,7 +4,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +16,7 @@ import (
 
 // report records the findings if the user asked for that, and prints the verdict for the settings that then apply.
 func (t *probeCommand) report(ctx context.Context, ra *v1alpha1.RemoteAgent, e evidence) error {
-	promised := promisedRetention(ra)
-	contract := deriveContract(e, ra.Spec.Contract, promised > 0, cmp.Or(promised, cautiousRetention))
+	contract := deriveContract(e, ra.Spec.Contract, promisedRetention(ra) > 0)
 	v := newVerdict(ra, e, contract)
 	if !t.apply {
 		return t.printVerdict(v)

@@ -37,7 +37,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			wantHistory:       yes,
 			wantContext:       yes,
 			wantLookup:        yes,
-			wantContract: `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},` +
+			wantContract: `{"deduplication":{"mode":"MessageID","retention":"10m0s"},` +
 				`"taskLookup":{"mode":"BestEffort"},"contextId":"Client"}`,
 		},
 		"a second task rules out deduplication": {
@@ -91,7 +91,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			wantHistory:       yes,
 			wantContext:       yes,
 			wantLookup:        no,
-			wantContract:      `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},"contextId":"Client"}`,
+			wantContract:      `{"deduplication":{"mode":"MessageID","retention":"10m0s"},"contextId":"Client"}`,
 		},
 		"an agent that replaces the contextId chooses contexts": {
 			evidence: evidence{
@@ -105,7 +105,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			wantHistory:       yes,
 			wantContext:       no,
 			wantLookup:        no,
-			wantContract: `{"deduplication":{"mode":"MessageID","retention":"1h0m0s"},` +
+			wantContract: `{"deduplication":{"mode":"MessageID","retention":"10m0s"},` +
 				`"taskLookup":{"mode":"None"},"contextId":"Server"}`,
 		},
 		"an agent that refuses the contextId chooses contexts": {
@@ -205,7 +205,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			checkAnswer(t, "context", assessContext(e), tc.wantContext)
 			checkAnswer(t, "lookup", assessLookup(e), tc.wantLookup)
 
-			contract, err := json.Marshal(deriveContract(e, v1alpha1.Contract{}, withoutPromise, time.Hour))
+			contract, err := json.Marshal(deriveContract(e, v1alpha1.Contract{}, withoutPromise))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -219,7 +219,7 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 func TestProbeKeepsTheOwnersPromiseOfAnAuthoritativeLookup(t *testing.T) {
 	promised := v1alpha1.Contract{TaskLookup: v1alpha1.TaskLookup{Mode: v1alpha1.LookupAuthoritative}}
 
-	contract := deriveContract(evidence{canList: true, lookup: twoTasks()}, promised, withoutPromise, time.Hour)
+	contract := deriveContract(evidence{canList: true, lookup: twoTasks()}, promised, withoutPromise)
 
 	if got := contract.TaskLookup.Mode; got != "" {
 		t.Errorf("the lookup mode is changed to %s, want no change", got)

@@ -101,6 +101,10 @@ func (v verdict) nextStep(prompt state.Prompt, questionText string) string {
 			"only listed late."
 	case v.repeatsWork():
 		return "to let the operator resend, " + adviseDeduplication(v.agent)
+	case isPromisedByCard(v.agent):
+		return "send a job. The contract needs no change, because the card promises deduplication."
+	case v.agent.Spec.Contract.Deduplication != nil && !v.settings.resends:
+		return "if the agent now deduplicates, remove spec.contract.deduplication, which overrides its card, and probe again."
 	case assessDeduplication(v.evidence).answer == unclear:
 		return "ask the agent's owner whether it deduplicates by messageId. If so, record that: " + recordPromise
 	case promisedRetention(v.agent) > cautiousRetention:

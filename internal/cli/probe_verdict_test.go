@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
@@ -29,6 +31,25 @@ func TestVerdictDescribesTheSettingsInForce(t *testing.T) {
 			given:        func(v *verdict) { v.settings.resends = true },
 			wantRecovery: "relies on the agent to deduplicate",
 			wantNext:     "--deduplicates-for",
+		},
+		"a card's promise needs no contract, however short it is": {
+			given: func(v *verdict) {
+				v.settings.resends = true
+				v.agent.Status.Deduplication = &v1alpha1.DeduplicationStatus{
+					Mode:      v1alpha1.DeduplicationMessageID,
+					Source:    v1alpha1.DeduplicationAgentCard,
+					Retention: &metav1.Duration{Duration: time.Minute},
+				}
+			},
+			wantRecovery: "relies on the agent to deduplicate",
+			wantNext:     "needs no change",
+		},
+		"the mode None isn't replaced, because it may hide a card's promise": {
+			given: func(v *verdict) {
+				v.agent.Spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
+			},
+			wantRecovery: "tries to look the task up",
+			wantNext:     "remove spec.contract.deduplication",
 		},
 		"a lookup that is turned off finds nothing": {
 			given:        func(v *verdict) { v.settings.lookup = v1alpha1.LookupNone },
@@ -60,7 +81,7 @@ func TestVerdictDescribesTheSettingsInForce(t *testing.T) {
 				replies:   finding{answer: yes},
 			}, v1alpha1.Contract{})
 			tc.given(&v)
-			v.proposal = deriveContract(v.evidence, v1alpha1.Contract{}, v.settings.resends, time.Hour)
+			v.proposal = deriveContract(v.evidence, v.agent.Spec.Contract, v.settings.resends)
 
 			assert.Contains(t, "recovery", v.recovery(), tc.wantRecovery)
 			assert.Contains(t, "next step", v.nextStep(state.Prompt{}, ""), tc.wantNext)

@@ -36,7 +36,7 @@ func TestProbeTellsHowAgentsDifferAndLeavesNothingRunning(t *testing.T) {
 		wantPatch  []string
 		wantTasks  int
 	}{
-		"an agent that deduplicates gets the mode MessageID": {
+		"an agent that keeps its card's promise needs no change": {
 			agent: "finance",
 			flags: []string{"--bearer-token=t0ken"},
 			token: "t0ken",
@@ -47,7 +47,6 @@ func TestProbeTellsHowAgentsDifferAndLeavesNothingRunning(t *testing.T) {
 				"takes the client's contextId yes",
 				"lists the message yes",
 			},
-			wantPatch: []string{"mode: MessageID", "retention: 72h0m0s"},
 			wantTasks: 1,
 		},
 		"an agent that doesn't deduplicate needs the proxy": {
@@ -325,10 +324,12 @@ func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
 		assert.Equal(t, "deduplication", recordedDeduplication(s), "")
 	})
 
-	t.Run("--apply records a contract that agent set can adjust", func(t *testing.T) {
+	t.Run("--apply doesn't record the card's promise, but agent set can", func(t *testing.T) {
 		s := s.In(t)
 
 		requireOutput(t, s, "agent probe finance --yes --apply", exitSuccess)
+		assert.Equal(t, "deduplication", recordedDeduplication(s), "")
+
 		expectOutput(t, s, "agent set finance --deduplicates-for 1d", exitSuccess, "configured")
 
 		contract := s.Kubectl("get", "ra", "finance",
