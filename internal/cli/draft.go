@@ -141,6 +141,12 @@ func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation)
 			existing.Name, field, d.prompt.Command("describe", existing))
 	}
 
+	// Unlike the other settings, the store decides who can read the results.
+	if store := d.Spec.Output.Store; store != "" && store != existing.Spec.Output.Store {
+		return fmt.Errorf("%s already exists, and its spec.output.store stays %s instead of %s; see %s",
+			existing.Name, existing.Spec.Output.Store, store, d.prompt.Command("describe", existing))
+	}
+
 	return d.finish(ctx, existing, "unchanged")
 }
 

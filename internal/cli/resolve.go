@@ -178,6 +178,9 @@ func (r *resolveCommand) reportOutcome(ctx context.Context, d *v1alpha1.Delegati
 	}
 
 	d, err := r.awaitOperator(ctx, d, deadline)
+	if err != nil && isInterrupted(ctx) {
+		r.note("The decision for %s is recorded. To follow: %s", d.Name, r.prompt.Command("watch", d))
+	}
 	if err != nil {
 		return err
 	}

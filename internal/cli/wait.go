@@ -38,7 +38,7 @@ func (p *plugin) awaitResult(ctx context.Context, d *v1alpha1.Delegation) error 
 			break
 		}
 		if askErr != nil {
-			return askErr
+			return w.conclude(ctx, askErr)
 		}
 
 		job, err = w.followToJob(ctx, next)

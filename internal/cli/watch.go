@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
@@ -140,8 +141,13 @@ func (p *plugin) applyTimeout(ctx context.Context) (context.Context, context.Can
 
 func hasTimedOut(ctx context.Context) bool { return errors.Is(ctx.Err(), context.DeadlineExceeded) }
 
+func isInterrupted(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
+
 // conclude prints the summary and returns the exit code. err is what follow returned.
 func (w *watcher) conclude(ctx context.Context, err error) error {
+	if err != nil && isInterrupted(ctx) {
+		return w.reportInterrupt(w.oldestFirst()...)
+	}
 	if err != nil && !hasTimedOut(ctx) {
 		return err
 	}
@@ -176,6 +182,41 @@ func (w *watcher) printLastStates() error {
 func (p *plugin) reportTimeout() error {
 	p.note("error: timed out after %s; only the wait has stopped", p.timeout)
 	return exitError(state.Timeout)
+}
+
+// reportInterrupt tells the user that Ctrl+C has undone nothing, because repeating the command could repeat the work.
+func (p *plugin) reportInterrupt(awaited ...*v1alpha1.Delegation) error {
+	outcome := "the jobs continue"
+	if len(awaited) == 1 {
+		outcome = "the job continues"
+	}
+	if !slices.ContainsFunc(awaited, func(d *v1alpha1.Delegation) bool { return !d.Spec.Cancel }) {
+		outcome = "the cancellation continues"
+	}
+
+	p.note("\nOnly the wait has stopped; %s.\nTo follow: %s", outcome, p.suggestWatch(awaited))
+	return exitError(state.Interrupted)
+}
+
+// suggestWatch returns a command that follows at least the given jobs, or the job of a reply.
+func (p *plugin) suggestWatch(awaited []*v1alpha1.Delegation) string {
+	if len(awaited) == 1 {
+		job := awaited[0].ObjectMeta
+		if to := awaited[0].Spec.Continues; to != nil {
+			job.Name = to.Name
+		}
+		return p.prompt.Command("watch", &job)
+	}
+
+	command := p.prompt.Command("watch", &metav1.ObjectMeta{Namespace: p.namespace})
+	if p.allNamespaces {
+		command = "kubectl delegation watch -A"
+	}
+	if p.selection.labels != "" {
+		command += " -l " + state.QuoteForShell(p.selection.labels)
+	}
+
+	return command
 }
 
 // follow shows the progress of the selected Delegations until all have settled.

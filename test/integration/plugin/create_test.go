@@ -163,6 +163,11 @@ func TestRepeatedCreateFollowsOnlyTheSameMessage(t *testing.T) {
 		})
 	}
 
+	t.Run("--store has to match the job's store", func(t *testing.T) {
+		expectOutput(t, s.In(t), create+" --store ConfigMap", exitSuccess, "x unchanged")
+		expectOutput(t, s.In(t), create+" --store Bucket", exitError, "spec.output.store stays ConfigMap")
+	})
+
 	t.Run("the same messageId finds the job", func(t *testing.T) {
 		const createEvent = "create event-1 --message-id event-1 --agent finance --text Hello"
 

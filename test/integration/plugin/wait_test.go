@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -74,6 +75,43 @@ func TestWaitEndsIfOnlyAUserCanContinue(t *testing.T) {
 		s.AwaitAgentReason("locked", v1alpha1.ConditionReachable, v1alpha1.ReasonAsExpected)
 		expectOutput(t, s, "agent describe locked", exitSuccess, "Status: Unauthorized")
 	})
+}
+
+func TestInterruptedWaitSaysWhatContinues(t *testing.T) {
+	t.Parallel()
+	const exitInterrupted = 130
+
+	cases := map[string]struct {
+		command string
+		want    []string
+	}{
+		"a new job continues": {
+			command: "create z --agent finance --text Hello --wait",
+			want:    []string{"the job continues", " z\n"},
+		},
+		"a batch continues": {
+			command: "watch -l !archived",
+			want:    []string{"the jobs continue", " -l '!archived'\n"},
+		},
+		"a cancellation continues": {
+			command: "cancel x --wait",
+			want:    []string{"the cancellation continues", " x\n"},
+		},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			s := cluster.Space(t)
+			s.Create(s.Delegation("x").Build(), s.Delegation("y").Build())
+			waiting := s.StartPlugin(strings.Fields(tc.command)...)
+			waiting.AwaitOutput("Pending")
+
+			waiting.Signal(syscall.SIGINT)
+
+			expectProcessExit(t, waiting, exitInterrupted)
+			assert.Contains(t, "the output", waiting.Output(), "To follow: kubectl delegation watch")
+			assert.Contains(t, "the output", waiting.Output(), tc.want...)
+		})
+	}
 }
 
 func TestWaitPrintsTheFinishedJob(t *testing.T) {
