@@ -126,6 +126,15 @@ func isFromArtifact(part v1alpha1.Part) bool {
 	return part.ValueFrom != nil && part.ValueFrom.ArtifactRef != nil
 }
 
+// requireContextListingDue waits out the backoff of requireFreeContextAtAgent before the lookups are refreshed.
+// Otherwise each reconcile would repeat a lookup that nothing can follow, and use up the agent's rate limit.
+func (dec jobDecision) requireContextListingDue() Step {
+	if wait, ok := dec.requireFreeContextAtAgent().(Wait); ok {
+		return wait
+	}
+	return nil
+}
+
 // requireFreeContextAtAgent holds a job back while the agent lists an unfinished task in its context. That catches the
 // tasks that no Delegation accounts for, such as the task of a deleted one.
 func (dec jobDecision) requireFreeContextAtAgent() Step {

@@ -118,6 +118,7 @@ func gates() []gate {
 		{"Claim", startingAttempts, forReplies(replyDecision.requireClaim)},
 		{"JournalPauseElapsed", allAttempts, (*decision).requireJournalPauseElapsed},
 		{"FreeContext", unsentAttempts, forJobs(jobDecision.requireFreeContext)},
+		{"ContextListingDue", unsentAttempts, forJobs(jobDecision.requireContextListingDue)},
 		{"FreshLookups", unsentAttempts, (*decision).requireFreshLookups},
 		{"FreeContextAtAgent", unsentAttempts, forJobs(jobDecision.requireFreeContextAtAgent)},
 		{"Admission", startingAttempts, forJobs(jobDecision.requireAdmission)},

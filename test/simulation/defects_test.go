@@ -99,6 +99,12 @@ var removedRules = map[string]defects.Defect{
 		Function:  "canRetryLostTask",
 		Statement: "return false",
 	},
+	"a job waits quietly for a busy context at an undeclared limit": {
+		Name:      "a lookup is refreshed only when the next read is due",
+		File:      "../../internal/outbox/send_context.go",
+		Function:  "requireContextListingDue",
+		Statement: "return nil",
+	},
 	"deletion stops the task of a blocking send": {
 		Name:      "a send is supervised",
 		File:      "../../controllers/delegation/supervisor.go",

@@ -146,6 +146,20 @@ var rateLimitScenarios = map[string]func(*world){
 
 		w.expectEnd(books, "pay", 3*time.Minute, v1alpha1.PhaseCompleted)
 	},
+	"a job waits quietly for a busy context at an undeclared limit": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "audit", Work: 10 * time.Minute}, inContext("c"), orphaning)
+		w.mustAwait(books, "audit", v1alpha1.ReasonWorking)
+		w.deleteAndWait(books, "audit")
+		a.setLimit(evenly(60))
+
+		a.submit(books, script{Name: "pay", Work: time.Second}, inContext("c"), withMessageID("m-1"))
+		time.Sleep(3 * time.Minute) // the job finds a gap that suits the limit
+
+		w.expectNoWriteDuring(5*time.Minute, "pay")
+		w.expectReason("pay", v1alpha1.ReasonWaitingForContext)
+		w.expectEnd(books, "pay", 5*time.Minute, v1alpha1.PhaseCompleted)
+	},
 	"a cancel gets through an undeclared limit": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "pay", Work: 10 * time.Minute})
