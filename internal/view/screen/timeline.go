@@ -46,8 +46,8 @@ func rawTimeline(d *v1alpha1.Delegation) []Event {
 	events := []Event{{d.CreationTimestamp.Time, "created", byAuthor(d.Spec.Author)}}
 	events = append(events, retryEvents(d)...)
 
-	if status.Attempts > 0 || status.StartTime != nil {
-		first := cmp.Or(status.Delivery.FirstAttemptTime, status.StartTime, &metav1.Time{})
+	// status.attempts doesn't show whether this message was sent, because it also counts those of earlier tasks.
+	if first := cmp.Or(status.Delivery.FirstAttemptTime, status.StartTime); first != nil {
 		events = append(events, Event{first.Time, "sent", describeDelivery(d)})
 	}
 	for i := range status.Questions {

@@ -33,3 +33,15 @@ func TestDuplicateTasksAreShownWithTheirState(t *testing.T) {
 		}
 	}
 }
+
+func TestRetryWithoutAnAttemptIsNotShownAsSent(t *testing.T) {
+	d := &v1alpha1.Delegation{}
+	d.Status.Attempts = 1
+	d.Status.Delivery.Retry = 1
+
+	for _, event := range Timeline(d) {
+		if event.Label == "sent" {
+			t.Errorf("the timeline has %+v, want no send", event)
+		}
+	}
+}
