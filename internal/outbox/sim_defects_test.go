@@ -112,7 +112,7 @@ var simDefects = []struct {
 	{
 		name:       "a message is sent again with another body",
 		hooks:      simHooks{next: simSendsAnyBody},
-		firstSeed:  1294,
+		firstSeed:  2168,
 		wantBroken: simPromiseOneBody,
 	},
 	{
@@ -136,7 +136,7 @@ var simDefects = []struct {
 	{
 		name:       "a reply is sent without a claim",
 		hooks:      simHooks{next: simClaimsNothing},
-		firstSeed:  1886,
+		firstSeed:  2011,
 		wantBroken: simPromiseOneReply,
 	},
 	{
@@ -154,13 +154,13 @@ var simDefects = []struct {
 	{
 		name:       "a message is sent after its deliveryDeadline",
 		hooks:      simHooks{next: simMisreads(simIgnoreDeadlines)},
-		firstSeed:  3,
+		firstSeed:  26,
 		wantBroken: simPromiseInTime,
 	},
 	{
 		name:       "a call that failed isn't repeated",
 		hooks:      simHooks{next: simGivesUp},
-		firstSeed:  52,
+		firstSeed:  58,
 		wantBroken: simPromiseEnds,
 	},
 	{

@@ -75,7 +75,7 @@ var simRules = []struct {
 			Function:  "planEndAfterLookup",
 			Statement: "return dec.planNotSent(report, Wait{})",
 		},
-		firstSeed:  2268,
+		firstSeed:  3375,
 		wantBroken: simPromiseFound,
 	},
 	{
@@ -95,7 +95,7 @@ var simRules = []struct {
 			Function:  "explainUndelivered",
 			Statement: "return report",
 		},
-		firstSeed:  2426,
+		firstSeed:  2562,
 		wantBroken: simPromiseTruth,
 	},
 	{
@@ -115,7 +115,7 @@ var simRules = []struct {
 			Function:  "resendsUnknown",
 			Statement: "return dec.spec.OnUnknown == v1alpha1.UnknownResend",
 		},
-		firstSeed:  628,
+		firstSeed:  705,
 		wantBroken: simPromiseOneTask,
 	},
 	{
@@ -165,7 +165,7 @@ var simRules = []struct {
 			Function:  "canRetryLostTask",
 			Statement: "return dec.canRetryAutomatically(dec.Now)",
 		},
-		firstSeed:  1,
+		firstSeed:  2149,
 		wantBroken: simPromiseRetries,
 	},
 	{
@@ -185,7 +185,7 @@ var simRules = []struct {
 			Function:  "hasOtherBody",
 			Statement: "return false",
 		},
-		firstSeed:  1294,
+		firstSeed:  2168,
 		wantBroken: simPromiseOneBody,
 	},
 	{
@@ -195,7 +195,7 @@ var simRules = []struct {
 			Function:  "maySendAgainAutomatically",
 			Statement: "return false",
 		},
-		firstSeed:  590,
+		firstSeed:  1730,
 		wantBroken: simPromiseTruth,
 	},
 	{
