@@ -15,10 +15,13 @@ jobs:
         - test-bucket
         - test-library
         - test-argocd
+        - test-browser
+        - test-release
         - test-simulation
         - test-defects
         - model
         - fuzz
+        - audit
         - interop-frameworks INTEROP_FLAGS=
         - interop-isolated
         - interop-python
@@ -28,7 +31,7 @@ jobs:
     timeout-minutes: 90
     container:
       image: golang:1.26-bookworm
-      options: --init --privileged # test-argocd and interop-isolated create a network namespace
+      options: --init --privileged # test-argocd and interop-isolated create a network namespace, and test-release a container
     env:
       CI: "true" # a test fails if its tools are missing
     steps:
@@ -44,6 +47,14 @@ jobs:
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends spin
     - if: matrix.target == 'test-argocd'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2
+    - if: matrix.target == 'test-browser'
+      uses: actions/setup-node@v5
+      with:
+        node-version: 20
+    - if: matrix.target == 'test-browser'
+      run: apt-get update -qq && apt-get install -y -qq --no-install-recommends chromium
+    - if: matrix.target == 'test-release'
+      run: apt-get update -qq && apt-get install -y -qq --no-install-recommends buildah docker-registry jq
     - if: matrix.target == 'test-faults'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends jq prometheus-alertmanager webhook
     - if: matrix.target == 'interop-isolated'
