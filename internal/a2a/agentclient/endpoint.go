@@ -104,12 +104,17 @@ func usableInterface(
 func replaceLoopback(iface v1alpha1.AgentInterface, cardURL *url.URL) string {
 	// gRPC usually has a port of its own, which the card's origin doesn't reveal.
 	binding := normalizeBinding(iface.ProtocolBinding)
-	if binding == bindingGRPC || isLoopback(cardURL) {
+	if binding == bindingGRPC {
 		return iface.URL
 	}
 
 	endpoint, err := cardURL.Parse(urlReference(iface.URL, binding))
 	if err != nil || !hasHTTPScheme(endpoint) || !isLoopback(endpoint) {
+		return iface.URL
+	}
+
+	// On the agent's own machine a loopback address works as it is, but the unspecified one is no destination.
+	if isLoopback(cardURL) && !net.ParseIP(endpoint.Hostname()).IsUnspecified() {
 		return iface.URL
 	}
 

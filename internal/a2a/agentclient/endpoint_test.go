@@ -196,6 +196,11 @@ func TestSelectInterfaceResolvesURLs(t *testing.T) {
 			url:     "http://0.0.0.0:8000/",
 			want:    "http://tours.example.com:8000/",
 		},
+		"the unspecified address becomes the origin of a local card too": {
+			cardURL: "http://127.0.0.1:8000/.well-known/agent-card.json",
+			url:     "http://0.0.0.0:8000/",
+			want:    "http://127.0.0.1:8000/",
+		},
 		"the unspecified IPv6 address becomes the card's origin": {
 			binding: "HTTP+JSON",
 			url:     "http://[::]:8000",
