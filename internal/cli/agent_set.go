@@ -63,7 +63,9 @@ The command asks before it lets existing credentials go to another host.`,
 	f.Int32Var(&s.maxActiveTasks, "max-active-tasks", 0, "how many tasks may run concurrently; 0 for no limit")
 	f.BoolVar(&s.suspend, "suspend", false, "start no new tasks; running tasks continue")
 	f.StringSliceVar(&s.shareWith, "share-with", nil,
-		"all other `NAMESPACES` that may use the agent"+emptyMeansNone+repeatable)
+		"all other `NAMESPACES` that may use the agent")
+	markFlagClearable(f, "share-with")
+	markFlagsRepeatable(f, "share-with")
 	f.Func("deduplicates-for", "the `DURATION` for which the agent remembers a messageId; the operator then resends "+
 		"after a lost response, which repeats work if the agent doesn't deduplicate", func(text string) (err error) {
 		s.retention, err = parseAge(text)

@@ -29,7 +29,7 @@ func (d *draft) bind(c *cobra.Command) {
 	s := &d.Spec
 
 	bindAdd := func(name, usage string, add func(context.Context, string) error) {
-		f.Func(name, usage+repeatable, func(value string) error {
+		f.Func(name, usage, func(value string) error {
 			d.partFlags = append(d.partFlags, func(ctx context.Context) error {
 				if err := add(ctx, value); err != nil {
 					return fmt.Errorf("--%s %q: %w", name, screen.Line(value, 60), err)
@@ -38,6 +38,7 @@ func (d *draft) bind(c *cobra.Command) {
 			})
 			return nil
 		})
+		markFlagsRepeatable(f, name)
 	}
 	bindPart := func(name, usage string, parse func(string) (v1alpha1.Part, error)) {
 		bindAdd(name, usage, func(_ context.Context, value string) error {
@@ -69,11 +70,12 @@ func (d *draft) bind(c *cobra.Command) {
 		s.Message.Metadata = part.Data
 		return err
 	})
-	f.StringArrayVar(&s.Message.Extensions, "extension", nil, "URI of a protocol extension to use"+repeatable)
+	f.StringArrayVar(&s.Message.Extensions, "extension", nil, "URI of a protocol extension to use")
 
 	f.StringVar(&s.MessageID, "message-id", "", "messageId, by which a recreated job finds its task; new by default")
-	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return"+repeatable)
-	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`"+repeatable)
+	f.StringArrayVar(&s.AcceptedOutputModes, "accept", nil, "media type that the agent may return")
+	f.StringToStringVar(&d.Labels, "label", nil, "label of the Delegation, `KEY=VALUE`")
+	markFlagsRepeatable(f, "extension", "accept", "label")
 
 	utilruntime.Must(c.RegisterFlagCompletionFunc("from-artifact", d.completeDelegations(0, nil)))
 	d.bindWait(c, awaitResultUsage)

@@ -19,14 +19,27 @@ import (
 // This file ensures that input without an effect causes an error or a warning. Its rules apply to every command.
 
 const (
-	// repeatable ends the help of a flag whose values add up. Of any other flag, only the last value counts.
-	repeatable = "; may be repeated"
-	// emptyMeansNone ends the help of a flag that may be empty.
-	emptyMeansNone = "; empty for none"
-
+	// repeatableAnnotation marks a flag whose values add up. Of any other flag, only the last value counts.
+	repeatableAnnotation = "repeatable"
+	// clearableAnnotation marks a flag that may be empty.
+	clearableAnnotation = "clearable"
 	// requiresAnnotation names the flag without which another has no effect.
 	requiresAnnotation = "requires"
 )
+
+// markFlagsRepeatable allows flags to be given several times, and says so in their help.
+func markFlagsRepeatable(flags *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		utilruntime.Must(flags.SetAnnotation(name, repeatableAnnotation, []string{"true"}))
+		flags.Lookup(name).Usage += "; may be repeated"
+	}
+}
+
+// markFlagClearable allows a flag to be empty, and says so in its help.
+func markFlagClearable(flags *pflag.FlagSet, name string) {
+	utilruntime.Must(flags.SetAnnotation(name, clearableAnnotation, []string{"true"}))
+	flags.Lookup(name).Usage += "; empty for none"
+}
 
 // markFlagRequires makes a flag an error unless another one is in effect.
 func markFlagRequires(c *cobra.Command, flag, required string) {
@@ -71,7 +84,7 @@ func givenValues(c *cobra.Command, commandLine []string) (map[string][]string, e
 
 func (p *plugin) checkFlag(c *cobra.Command, flag *pflag.Flag, values []string) error {
 	// An unset variable in a script must not select every job, drop a messageId, or start a task without a text.
-	if slices.ContainsFunc(values, isBlank) && !strings.Contains(flag.Usage, emptyMeansNone) {
+	if slices.ContainsFunc(values, isBlank) && flag.Annotations[clearableAnnotation] == nil {
 		return fmt.Errorf("--%s is empty; specify a value, or omit the flag", flag.Name)
 	}
 
@@ -81,7 +94,7 @@ func (p *plugin) checkFlag(c *cobra.Command, flag *pflag.Flag, values []string) 
 		}
 	}
 
-	if len(slices.Compact(values)) > 1 && !strings.Contains(flag.Usage, repeatable) {
+	if len(slices.Compact(values)) > 1 && flag.Annotations[repeatableAnnotation] == nil {
 		p.note("warning: --%s is given more than once, and only its last value counts", flag.Name)
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 func TestEmptyFlagIsAnError(t *testing.T) {
 	for name, c := range allCommands() {
 		c.LocalNonPersistentFlags().VisitAll(func(flag *pflag.Flag) {
-			if strings.Contains(flag.Usage, emptyMeansNone) {
+			if flag.Annotations[clearableAnnotation] != nil {
 				return
 			}
 

@@ -58,7 +58,8 @@ func (p *plugin) bindSelection(c *cobra.Command) {
 
 	f.StringVarP(&s.labels, "selector", "l", "", "only jobs with these labels, such as month=2026-09")
 	f.Func("agent", "only jobs for the RemoteAgent `[NAMESPACE/]NAME`", s.setAgent)
-	f.Func("phase", "only jobs with these `PHASES` or statuses, such as Failed,Stalled"+repeatable, s.addPhases)
+	f.Func("phase", "only jobs with these `PHASES` or statuses, such as Failed,Stalled", s.addPhases)
+	markFlagsRepeatable(f, "phase")
 	f.BoolVar(&s.failed, "failed", false, "only jobs that are Failed, Rejected or Undelivered")
 	bindAge(&s.olderThan, "older-than", "only jobs older than `AGE`, such as 30d")
 	bindAge(&s.newerThan, "newer-than", "only jobs newer than `AGE`, such as 12h")

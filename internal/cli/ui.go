@@ -50,7 +50,8 @@ a job, you need the edit role.`,
 	c.Flags().StringVar(&u.sharedAddress, "shared", "",
 		"serve many users at this address, such as :8080, behind a login proxy; each request needs its own bearer token")
 	c.Flags().StringSliceVar(&u.namespaces, "namespaces", nil,
-		"additional namespaces for the inbox, for users who may read them but may not list namespaces"+repeatable)
+		"additional namespaces for the inbox, for users who may read them but may not list namespaces")
+	markFlagsRepeatable(c.Flags(), "namespaces")
 
 	bucketFlags := flag.NewFlagSet("", flag.ContinueOnError)
 	u.bucket.Bind(bucketFlags)
