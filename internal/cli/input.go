@@ -115,18 +115,25 @@ func isInEffect(flag *pflag.Flag) bool {
 // would hang in a CI job, and swallow the input of a shell loop.
 func (p *plugin) warnOfUnreadInput(args []string) {
 	isRequested := p.hasReadStdin || slices.Contains(args, stdinArgument)
-	if isRedirected(p.In) && !isRequested {
+	if !isRequested && mayHaveContent(p.In) {
 		p.note("warning: standard input isn't part of the message. To send it, add --file -")
 	}
 }
 
-// isRedirected reports whether a stream is a pipe or a file, rather than a terminal or the null device.
-func isRedirected(stream any) bool {
+// mayHaveContent reports whether a stream is a pipe or a file that isn't known to be empty.
+func mayHaveContent(stream any) bool {
 	file, ok := stream.(*os.File)
 	if !ok {
 		return false
 	}
 
 	info, err := file.Stat()
-	return err == nil && (info.Mode().IsRegular() || info.Mode()&fs.ModeNamedPipe != 0)
+	if err != nil {
+		return false
+	}
+	if info.Mode().IsRegular() {
+		return info.Size() > 0
+	}
+
+	return info.Mode()&fs.ModeNamedPipe != 0 && !isAtEOF(file)
 }

@@ -94,6 +94,14 @@ func TestPipedInputThatIsSentCausesNoWarning(t *testing.T) {
 	}
 }
 
+func TestEmptyPipeCausesNoWarning(t *testing.T) {
+	got := runInEmptyCluster(t, newPipe(t, ""), "create --agent reviewer --text Review --dry-run=client")
+
+	if got.code != 0 || got.stderr != "" {
+		t.Errorf("got exit code %d and %q, want 0 and no message", got.code, got.stderr)
+	}
+}
+
 func newPipe(t *testing.T, content string) *os.File {
 	t.Helper()
 

@@ -11,3 +11,5 @@ import "os"
 func isInForeground(*os.File) bool { return true }
 
 func hasPendingLine(*os.File) bool { return false }
+
+func isAtEOF(*os.File) bool { return false }

@@ -25,3 +25,10 @@ func hasPendingLine(terminal *os.File) bool {
 	n, err := unix.Select(int(terminal.Fd())+1, &readable, nil, nil, &unix.Timeval{})
 	return err == nil && n > 0
 }
+
+// isAtEOF reports, without reading, whether a pipe is empty and has no writer. An open pipe may have a slow one.
+func isAtEOF(pipe *os.File) bool {
+	polled := []unix.PollFd{{Fd: int32(pipe.Fd()), Events: unix.POLLIN}}
+	_, err := unix.Poll(polled, 0)
+	return err == nil && polled[0].Revents == unix.POLLHUP
+}
