@@ -239,6 +239,7 @@ var templateFuncs = template.FuncMap{
 	"quoteReply":      screen.QuoteReply,
 	"repeatWarning":   func() string { return state.RepeatedQuestionWarning },
 	"retryWarning":    func() string { return state.RetryQuestionWarning },
+	"sentContextID":   state.SentContextID,
 	"size":            screen.Size,
 	"spell":           func(reason any) string { return spellReason(fmt.Sprint(reason)) },
 	"stateName":       stateName,

@@ -182,7 +182,7 @@ var lifecycleScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "eager", v1alpha1.ReasonCompleted)
 		w.mustAwait(books, "careful", v1alpha1.ReasonOutcomeUnknown)
-		w.expectMessage(books, "careful", "tasks that the agent lists has the message")
+		w.expectMessage(books, "careful", "lists no task with the message")
 		a.expectTasks("careful")
 	},
 	"deduplication that is declared after an attempt permits no replay": func(w *world) {

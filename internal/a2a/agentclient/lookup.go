@@ -288,7 +288,7 @@ func (c *Client) searchCandidates(ctx context.Context, query wire.Query, scan *l
 	return wire.Result{
 		Outcome: wire.Absent,
 		Code:    wire.CodeMessageNotFound,
-		Detail:  fmt.Sprintf("none of the %d tasks that the agent lists has the message", len(scan.timestamps)),
+		Detail:  "the agent lists no task with the message",
 	}
 }
 

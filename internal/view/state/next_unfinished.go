@@ -155,17 +155,27 @@ func (p Prompt) resolveStep(d *v1alpha1.Delegation) Step {
 		return Step{advice, command + " (--done | --abandon)"}
 	}
 
-	// Without the context, it is easy to adopt another job's task.
 	place := "at the agent"
-	if attempt := record.Read(d).Attempt; attempt != nil && ptr.Deref(attempt.Context, "") != "" {
-		place = "in the agent's context " + textutil.CleanLine(*attempt.Context)
+	if contextID := SentContextID(d); contextID != "" {
+		place = "in the agent's context " + contextID
 	}
+	messageID := textutil.CleanLine(record.Read(d).SentMessageID())
 
 	flags := ResolveFlags
 	if isStopping(d) {
 		flags = "(--adopt TASK | --done | --abandon)" // a canceled message is never resent
 	}
-	return Step{"Look for the task " + place + ", and then decide", command + " " + flags}
+	return Step{"Look for message " + messageID + " " + place + ", and then decide", command + " " + flags}
+}
+
+// SentContextID returns the contextId of the latest attempt, or "" if it had none. Without it, a user could easily
+// adopt another job's task.
+func SentContextID(d *v1alpha1.Delegation) string {
+	attempt := record.Read(d).Attempt
+	if attempt == nil {
+		return ""
+	}
+	return textutil.CleanLine(ptr.Deref(attempt.Context, ""))
 }
 
 func (p Prompt) resumeStep(d *v1alpha1.Delegation) Step {
