@@ -5,7 +5,6 @@ package agentpool
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -153,7 +152,7 @@ func (h *Health) observe(operation wire.Operation, result wire.Result, outage bo
 	switch result.Health() {
 	case wire.Down, wire.Misrouted:
 		h.unreachable = true
-		h.markFailed(writer, operation, v1alpha1.ReasonAgentUnreachable, unreachableMessage(operation, result))
+		h.markFailed(writer, operation, v1alpha1.ReasonAgentUnreachable, unreachableMessage(result))
 		if result.Code == wire.CodeEgressDenied {
 			h.DiscoveryOutdated = now
 		}
@@ -230,8 +229,8 @@ func (h *Health) markFailed(
 	}
 }
 
-func unreachableMessage(operation wire.Operation, result wire.Result) string {
-	failure := fmt.Sprintf("%s: %s ended with %s", wire.Cause(result.Code, result.Detail), operation, result.Code)
+func unreachableMessage(result wire.Result) string {
+	failure := wire.Cause(result.Code, result.Detail)
 	if result.Code == wire.CodeProxyFailed {
 		return failure + ": " + result.Detail
 	}
