@@ -95,7 +95,7 @@ func TestRemoteAgentShowsHowCallsFare(t *testing.T) {
 	t.Run("a 503 makes the agent unreachable", func(t *testing.T) {
 		failureStatus.Store(http.StatusServiceUnavailable)
 
-		shared.In(t).AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReachable, v1alpha1.ReasonAgentUnreachable, "ServiceUnavailable")
+		shared.In(t).AwaitAgentReason(harness.AgentName, v1alpha1.ConditionReachable, v1alpha1.ReasonAgentUnreachable, "service unavailable")
 	})
 
 	t.Run("a 401 makes the agent reachable but not authenticated", func(t *testing.T) {

@@ -226,8 +226,8 @@ func TestAgentDescribeNeedsOnlyTheStatus(t *testing.T) {
 	t.Run("an agent that is down is shown with the cause", func(t *testing.T) {
 		s := s.In(t)
 
-		expectOutput(t, s, "agent describe down", exitSuccess, "Status: Unreachable", "ConnectionFailed", "look the task up")
-		assert.Contains(t, "the output", collapseSpaces(s.Kubectl("get", "ra", "down")), "down False", "ConnectionFailed")
+		expectOutput(t, s, "agent describe down", exitSuccess, "Status: Unreachable", "connection refused", "look the task up")
+		assert.Contains(t, "the output", collapseSpaces(s.Kubectl("get", "ra", "down")), "down False", "connection refused")
 	})
 
 	t.Run("an outage needs no user", func(t *testing.T) {
