@@ -28,7 +28,8 @@ func TestDescribe(t *testing.T) {
 			golden:   "describe-asks",
 		},
 		"explains an unknown outcome": {
-			all:      all(delegation("x", "Hello").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted")),
+			all: all(delegation("x", "Hello").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "message m-1 may have been accepted").
+				with(func(s *v1alpha1.DelegationStatus) { s.Delivery.MessageID = "m-1" })),
 			describe: "x",
 			golden:   "describe-unknown",
 		},

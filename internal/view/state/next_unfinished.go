@@ -159,7 +159,7 @@ func (p Prompt) resolveStep(d *v1alpha1.Delegation) Step {
 	if contextID := SentContextID(d); contextID != "" {
 		place = "in the agent's context " + contextID
 	}
-	messageID := textutil.CleanLine(record.Read(d).SentMessageID())
+	messageID := textutil.CleanLine(d.Status.Delivery.MessageID)
 
 	flags := ResolveFlags
 	if isStopping(d) {
