@@ -6,6 +6,7 @@ package manager
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +16,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -113,11 +116,31 @@ func TestBacklogOfLargeMessagesStopsNobody(t *testing.T) {
 
 	startManager()
 
+	// The messages are built one at a time and in any order, so a wait for a particular job could span all of them.
 	for n := range jobsPerKind {
-		s.AwaitReason(fmt.Sprint("waiting-", n), v1alpha1.ReasonAgentUnreachable)
-		s.AwaitReason(fmt.Sprint("suspended-", n), v1alpha1.ReasonSuspended)
+		awaitJobsWithReason(t, s, n+1, v1alpha1.ReasonAgentUnreachable)
 	}
+	awaitJobsWithReason(t, s, jobsPerKind, v1alpha1.ReasonSuspended)
 	requireUnharmed()
+}
+
+func awaitJobsWithReason(t *testing.T, s *harness.Space, want int, reason v1alpha1.Reason) {
+	t.Helper()
+
+	harness.Eventually(t, harness.Patience, fmt.Sprintf("%d jobs with reason %s", want, reason), func(ctx context.Context) (bool, string) {
+		var list v1alpha1.DelegationList
+		if err := s.Client.List(ctx, &list, client.InNamespace(s.Namespace)); err != nil {
+			return false, err.Error()
+		}
+
+		got := 0
+		for i := range list.Items {
+			if list.Items[i].Status.Reason() == reason {
+				got++
+			}
+		}
+		return got >= want, fmt.Sprint(got, " jobs")
+	})
 }
 
 func TestHangingWriteHoldsUpNoOtherDelegation(t *testing.T) {
