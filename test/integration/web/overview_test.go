@@ -130,7 +130,8 @@ func TestTimelineHasEarlierFailuresAndTheTaskThatAReplyStarted(t *testing.T) {
 func TestConversationSaysThatADeletedJobSentTheMessage(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.createWithStatus(s.Delegation("mine"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, `"attempts":1,"recoveredBy":"Receipt",`)
+	s.createWithStatus(s.Delegation("mine"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, `"attempts":1,"recoveredBy":"Receipt",
+		"delivery":{"firstAttemptTime":"2026-01-01T00:00:00Z"},`)
 
 	expectPageText(t, s.linkOf("ben")("conversation/mine"), "A deleted job sent the message", "use a new messageId")
 }
