@@ -50,14 +50,22 @@ type simAcceptance struct {
 	forgotten bool
 }
 
+// isInHistory reports whether a poll of its task shows the message now.
+func (a *simAcceptance) isInHistory() bool {
+	return a.task != nil && !a.task.gone && a.agent.plan.showsHistory
+}
+
 // isListed reports whether the agent's list of tasks shows the message now.
 func (a *simAcceptance) isListed() bool {
-	if a.task == nil || a.task.gone || a.forgotten {
+	if !a.isInHistory() || a.forgotten {
 		return false
 	}
+	return a.task.isListedYet() && a.agent.sim.elapsed < a.at+a.agent.plan.lookupRetention
+}
 
-	plan := a.agent.plan
-	return plan.showsHistory && a.task.isListedYet() && a.agent.sim.elapsed < a.at+plan.lookupRetention
+// isOvertaken reports whether the task has continued while a reply was on its way. A2A has no conditional send.
+func (a *simAcceptance) isOvertaken() bool {
+	return simStart.Add(a.task.current().at).After(a.message.sentBy.Started)
 }
 
 // simSendFault is what goes wrong with a message.

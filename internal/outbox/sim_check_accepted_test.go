@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -50,75 +51,9 @@ func (s *sim) checkOneTask(acceptance *simAcceptance) {
 	}
 }
 
-// excuseForSecondTask returns why an agent may get the work of an earlier delivery again.
-func (s *sim) excuseForSecondTask(first, second *simAcceptance) simException {
-	attempt := second.message.sentBy
-	firstAttempt := first.message.sentBy
-	facts := s.facts[attempt.id]
-	d := attempt.decidedOn
-
-	ownsFirstAttempt := firstAttempt.decidedOn.UID == d.UID || facts.lostJournal
-	isAutomaticResend := d.Spec.OnUnknown == v1alpha1.UnknownResend && ownsFirstAttempt && attempt.numberInRetry() > 1
-	isOnRecord := slices.Contains(facts.attempts, firstAttempt) || s.isRemembered(firstAttempt)
-	hasGeneratedID := facts.manifest.MessageID == ""
-
-	// A user who forces another message under a used messageId also takes over the ids of its retries.
-	isOtherMessage := first.message.content.Message != second.message.content.Message
-	tookOverID := isOtherMessage && slices.Contains(facts.forcedIDs, facts.manifest.MessageID)
-
-	switch {
-	case s.plan.agent.breaksContract:
-		return simExceptBrokenContract
-	case isAutomaticResend || tookOverID || facts.allowsDuplicate(second.message.id):
-		return simExceptResend
-	case isOnRecord:
-		return ""
-	case hasGeneratedID && first.message.id != second.message.id:
-		return simExceptNewID
-	case attempt.job != nil && !slices.Contains(record.TaskIDs(attempt.job), first.task.id):
-		return simExceptOtherTask
-	case first.agent != second.agent:
-		return simExceptOtherEndpoint
-	case first.message.contextID != second.message.contextID:
-		return simExceptOtherContext
-	case !simIsReply(d) && hasGeneratedID && facts.failedLookup:
-		return simExceptFailedLookup // it holds back a messageId from the UID only for a minute
-	default:
-		return s.excuseForHiddenMessage(facts, first)
-	}
-}
-
-// excuseForHiddenMessage returns why a lookup doesn't find a message of which the Delegation has no record.
-func (s *sim) excuseForHiddenMessage(facts *simFacts, acceptance *simAcceptance) simException {
-	plan := &s.plan.agent
-
-	switch {
-	case acceptance.task == nil || acceptance.task.gone:
-		return simExceptForgotten
-	case !plan.showsHistory:
-		return simExceptNoHistory
-	case acceptance.message.taskID != "": // a reply is looked up in its task
-		return ""
-	case plan.lookup == v1alpha1.LookupNone || plan.listing == simListUnsupported:
-		return simExceptNoLookup
-	case acceptance.task.listedAt > facts.createdAt:
-		return simExceptNotListedYet
-	case !acceptance.isListed():
-		return simExceptForgotten
-	default:
-		return ""
-	}
-}
-
 // checkContextIsFree is P13: an agent must not be able to take a message for the reply to another task.
 func (s *sim) checkContextIsFree(acceptance *simAcceptance) {
 	plan := &s.plan.agent
-	if len(s.replicas) > 1 {
-		return // concurrent managers don't see each other's attempts in time
-	}
-	if len(s.agents) > 1 || plan.breaksContract || slices.ContainsFunc(s.facts, (*simFacts).hasLostRecords) {
-		return
-	}
 
 	// A task that no Delegation follows is only seen if the agent lists it with its history.
 	listsEveryTask := plan.lookup != v1alpha1.LookupNone && plan.listing == simListComplete && plan.showsHistory
@@ -144,55 +79,28 @@ func (s *sim) checkContextIsFree(acceptance *simAcceptance) {
 func (s *sim) checkReply(acceptance *simAcceptance) {
 	task := acceptance.task
 	attempt := acceptance.message.sentBy
-	facts := s.facts[attempt.id]
-	if s.plan.agent.breaksContract || len(facts.accepted) > 1 {
-		return
-	}
-
-	read := facts.readQuestion
-	hasSameText := read.Preview == task.questionText
-	looksLikeSameQuestion := hasSameText && read.taskID == task.id
-	if read.Repeated && looksLikeSameQuestion && task.hasReply() {
-		return // the operator can't tell a slow agent from an agent that repeats its question, so the user decides
-	}
-	if read.Repeated && simStart.Add(task.current().at).After(attempt.Started) {
-		// That agent was only slow, and has continued while the reply was on its way: A2A has no conditional send.
+	read := s.facts[attempt.id].readQuestion
+	if read.Repeated && acceptance.isOvertaken() {
 		task.lateReplies = append(task.lateReplies, acceptance.message.id)
-		return
-	}
-	if hasSameText && s.hasUnseenReply(task) {
-		s.traceException(simExceptNoHistory)
-		return
 	}
 
-	s.checkOneReply(task, acceptance.message.id)
-	s.checkReplyNotReused(acceptance)
+	exception := s.excuseForReply(acceptance)
+	s.checkOneReply(task, acceptance.message.id, exception)
+	s.checkReplyNotReused(acceptance, exception)
 
+	looksLikeSameQuestion := read.Preview == task.questionText && read.taskID == task.id
 	hasSameNumber := read.realNumber == task.questionNumber || task.miscounted
 	if !looksLikeSameQuestion || !hasSameNumber {
-		s.violate(simPromiseQuestion, "%s is for question %d of task %q, and reaches question %d of task %s",
+		s.violateUnless(exception, simPromiseQuestion, "%s is for question %d of task %q, and reaches question %d of task %s",
 			s.server.nameOf(attempt.id), read.realNumber, read.taskID, task.questionNumber, task.id)
 	}
 }
 
-// hasUnseenReply reports whether a task has accepted a reply that neither its history nor the cluster shows.
-func (s *sim) hasUnseenReply(task *simTask) bool {
-	if s.plan.agent.showsHistory {
-		return false
-	}
-
-	return slices.ContainsFunc(task.agent.accepted, func(acceptance *simAcceptance) bool {
-		attempt := acceptance.message.sentBy
-		isReplyToTask := acceptance.task == task && acceptance.message.taskID != ""
-		return isReplyToTask && !slices.Contains(s.facts[attempt.id].attempts, attempt)
-	})
-}
-
-func (s *sim) checkOneReply(task *simTask, messageID string) {
+func (s *sim) checkOneReply(task *simTask, messageID string, exception simException) {
 	for _, earlier := range task.replies {
 		isOtherReply := earlier.messageID != messageID && !slices.Contains(task.lateReplies, earlier.messageID)
 		if isOtherReply && earlier.questionNumber == task.questionNumber {
-			s.violate(simPromiseOneReply, "question %d of task %s has the replies %s and %s",
+			s.violateUnless(exception, simPromiseOneReply, "question %d of task %s has the replies %s and %s",
 				task.questionNumber, task.id, earlier.messageID, messageID)
 		}
 	}
@@ -200,7 +108,7 @@ func (s *sim) checkOneReply(task *simTask, messageID string) {
 
 // checkReplyNotReused is P9 for a manifest that is applied again: it must not reply to a later question of the same task, even under a new
 // messageId. Only a job that was never created again can't tell such a reply from a new one.
-func (s *sim) checkReplyNotReused(acceptance *simAcceptance) {
+func (s *sim) checkReplyNotReused(acceptance *simAcceptance, exception simException) {
 	task := acceptance.task
 	attempt := acceptance.message.sentBy
 	isSameJob := attempt.job != nil && task.firstMessage.sentBy.decidedOn.UID == attempt.job.UID
@@ -208,7 +116,7 @@ func (s *sim) checkReplyNotReused(acceptance *simAcceptance) {
 	for _, earlier := range task.agent.accepted {
 		isSameReply := earlier.task == task && earlier.message.sentBy.id == attempt.id
 		if isSameReply && earlier.message.id != acceptance.message.id {
-			s.violateUnless(simExceptIf(isSameJob, simExceptNewID), simPromiseQuestion,
+			s.violateUnless(cmp.Or(exception, simExceptIf(isSameJob, simExceptUntraceable)), simPromiseQuestion,
 				"%s has replied to task %s before, and reaches its question %d", attempt.decidedOn.Name, task.id, task.questionNumber)
 		}
 	}

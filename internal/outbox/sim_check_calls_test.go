@@ -47,11 +47,12 @@ func (s *sim) checkPace(replica *simReplica, id int, step Step) {
 	atOnce := memory.stepsPerInstant.add(s.elapsed)
 	perSecond := memory.stepsPerSecond.add(s.elapsed.Truncate(time.Second))
 
-	// Concurrent replicas that got different responses contradict each other in the status.
-	isTooBusy := len(s.replicas) == 1 && perSecond > simMaxStepsPerSecond
-	if atOnce > simMaxSteps || isTooBusy {
-		s.violate(simPromiseEnds, "%s takes %d steps for %s at one moment and %d in one second, the last is %s",
-			replica.name, atOnce, s.server.nameOf(id), perSecond, simFormatStep(step))
+	if atOnce > simMaxSteps {
+		s.violate(simPromiseNoLoop, "%s takes %d steps for %s at one moment, the last is %s",
+			replica.name, atOnce, s.server.nameOf(id), simFormatStep(step))
+	}
+	if perSecond > simMaxStepsPerSecond {
+		s.violate(simPromisePace, "%s takes %d steps for %s in one second", replica.name, perSecond, s.server.nameOf(id))
 	}
 }
 
@@ -76,7 +77,7 @@ func (s *sim) checkCall(replica *simReplica, id int, decidedOn *v1alpha1.Delegat
 	name := s.server.nameOf(id)
 	calls := s.facts[id].callsPerMinute.add(s.elapsed.Truncate(time.Minute))
 	if calls > simMaxCallsPerMinute {
-		s.violate(simPromiseEnds, "%d calls in a minute for %s", calls, name)
+		s.violate(simPromiseNoLoop, "%d calls in a minute for %s", calls, name)
 	}
 	if s.tracing {
 		s.trace(replica.name, name, "calls %s", operation)
@@ -127,15 +128,10 @@ func (s *sim) checkJournaled(attempt *simAttempt, d *v1alpha1.Delegation) {
 }
 
 // checkOneBody is P4. A messageId may get another body only if no agent has accepted the first one, or if its Delegation is gone.
-// Only the journal has the first body, so the promise ends if a user removes that, or forces a retry.
 func (s *sim) checkOneBody(attempt *simAttempt) {
-	if s.plan.agent.breaksContract {
-		return
-	}
-
 	message := &attempt.message
 	for id, facts := range s.facts {
-		if s.server.current(id) == nil || facts.lostJournal || slices.Contains(facts.forcedIDs, message.id) {
+		if s.server.current(id) == nil {
 			continue
 		}
 
@@ -151,20 +147,20 @@ func (s *sim) checkOneBody(attempt *simAttempt) {
 }
 
 // checkOneInDoubt is P3: an agent that doesn't deduplicate gets a further attempt only if it certainly hasn't accepted an earlier one.
-// The exceptions are a duplicate that the owner or a user accepts, and an agent that breaks its contract.
 func (s *sim) checkOneInDoubt(attempt *simAttempt, d *v1alpha1.Delegation) {
-	facts := s.facts[attempt.id]
-	allowsDuplicate := d.Spec.OnUnknown == v1alpha1.UnknownResend || facts.allowsDuplicate(attempt.message.id)
-	if s.plan.agent.deduplicates || s.plan.agent.breaksContract || allowsDuplicate {
+	if s.plan.agent.deduplicates {
 		return
 	}
 
+	facts := s.facts[attempt.id]
+	exception := simExceptIf(d.Spec.OnUnknown == v1alpha1.UnknownResend || facts.allowsDuplicate(attempt.message.id), simExceptConsent)
+
 	if earlier := facts.acceptance(attempt.message.id); earlier != nil {
-		s.violate(simPromiseOneInDoubt, "attempt %d of %s is sent, and the agent accepted attempt %d",
+		s.violateUnless(exception, simPromiseOneInDoubt, "attempt %d of %s is sent, and the agent accepted attempt %d",
 			attempt.Number, d.Name, earlier.message.sentBy.Number)
 	}
 	if facts.mayArrive(attempt.message.id, attempt) {
-		s.violate(simPromiseOneInDoubt, "attempt %d of %s is sent while another is in progress", attempt.Number, d.Name)
+		s.violateUnless(exception, simPromiseOneInDoubt, "attempt %d of %s is sent while another is in progress", attempt.Number, d.Name)
 	}
 }
 
@@ -202,22 +198,19 @@ func (s *sim) checkDeliveryDeadline(attempt *simAttempt, d *v1alpha1.Delegation)
 	}
 }
 
-// checkRetryCount checks that a job has no more tasks than it may.
+// checkRetryCount checks that a messageId has no more retries than its jobs allow. They continue each other's retries.
 func (s *sim) checkRetryCount(attempt *simAttempt) {
-	facts := s.facts[attempt.id]
 	baseID, earlierTasks := record.SplitMessageID(attempt.message.id)
 
-	// A job continues the retries of a deleted one with its messageId.
-	limit := facts.highestRetryLimit
-	requests := facts.retryRequests
-	for id, older := range s.server.objects[:attempt.id] {
-		if older.lastKnown().Spec.MessageID == baseID {
-			limit = max(limit, s.facts[id].highestRetryLimit)
-			requests += s.facts[id].retryRequests
+	var limit, requests int
+	for id, facts := range s.facts {
+		if id == attempt.id || facts.manifest.MessageID == baseID {
+			limit = max(limit, int(facts.highestRetryLimit))
+			requests += facts.retryRequests + len(facts.replacedIDs)
 		}
 	}
 
-	if int(earlierTasks) > int(limit)+requests+len(facts.replacedIDs) {
+	if int(earlierTasks) > limit+requests {
 		s.violate(simPromiseRetries, "%s is sent with a limit of %d and %d requests", attempt.message.id, limit, requests)
 	}
 }

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ func (s *sim) checkEnd() {
 		if problem := s.problemOf(id, d); problem != "" {
 			s.violate(simPromiseEnds, "%s: %s; it is %s", d.Name, problem, simFormatStatus(d))
 		}
+		s.checkDoubtIsNeeded(id, d)
 	}
 
 	if s.violation == nil {
@@ -34,15 +36,13 @@ func (s *sim) checkEnd() {
 
 func (s *sim) problemOf(id int, d *v1alpha1.Delegation) string {
 	phase := d.Status.Phase
-	agentProblem := s.remoteAgent().problem
-	waitsForRemoteAgent := agentProblem != nil && (d.Status.Reason() == agentProblem.Reason || agentProblem.Transient)
 
 	switch {
 	case d.DeletionTimestamp != nil:
 		return "its deletion doesn't end"
 	case phase.Finished():
 		return s.problemOfFinished(id, d)
-	case waitsForRemoteAgent:
+	case s.waitsForRemoteAgent(d), d.Status.Reason() == v1alpha1.ReasonJournalInvalid:
 		return ""
 	case phase == v1alpha1.PhaseUnknown:
 		return s.problemOfUnknown(id, d)
@@ -57,6 +57,11 @@ func (s *sim) problemOf(id int, d *v1alpha1.Delegation) string {
 	default:
 		return s.problemOfBound(d)
 	}
+}
+
+func (s *sim) waitsForRemoteAgent(d *v1alpha1.Delegation) bool {
+	problem := s.remoteAgent().problem
+	return problem != nil && (d.Status.Reason() == problem.Reason || problem.Transient)
 }
 
 // isOverdue reports whether a Delegation should have ended at its deliveryDeadline.
@@ -100,28 +105,18 @@ func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
 	return !s.server.objects[id].hasVersion(forbidsRetry)
 }
 
-// problemOfUnknown requires that a user's resolution is carried out, and that what can be found is found.
+// problemOfUnknown requires that a user's resolution is carried out.
 func (s *sim) problemOfUnknown(id int, d *v1alpha1.Delegation) string {
 	isResolved := d.Spec.Resolution != nil
 
 	switch {
-	case d.Status.Reason() == v1alpha1.ReasonJournalInvalid && s.hasLostTask(d):
-		return ""
 	case isResolved && d.Status.Delivery.Resolution == nil && !simReports(d, textRefusedResolution):
 		return "a user's resolution isn't carried out"
 	case s.isResendOwed(id, d):
 		return "a user's Resend sent nothing"
-	case isResolved:
+	default:
 		return ""
 	}
-
-	if task := s.findableTask(id, d); task != nil {
-		return "the agent shows task " + task.id
-	}
-	if task := s.onlyTaskInOwnContext(id, d); task != nil {
-		return "its own context has only task " + task.id
-	}
-	return ""
 }
 
 // isResendOwed reports whether no attempt has followed a user's Resend, although nothing forbids one.
@@ -160,16 +155,31 @@ func (s *sim) isQuestionClosed(d *v1alpha1.Delegation) bool {
 	return task == nil || !task.isAsking() || task.questionNumber != read.realNumber
 }
 
+// checkDoubtIsNeeded requires that no user is asked about a journal that the operator wrote, or about a message that it can find.
+func (s *sim) checkDoubtIsNeeded(id int, d *v1alpha1.Delegation) {
+	if d.Status.Reason() == v1alpha1.ReasonJournalInvalid {
+		s.violate(simPromiseRealDoubt, "%s is %s", d.Name, simFormatStatus(d))
+	}
+
+	awaitsResolution := d.Status.Phase == v1alpha1.PhaseUnknown && d.Spec.Resolution == nil
+	if !awaitsResolution || s.waitsForRemoteAgent(d) {
+		return
+	}
+
+	promise := simPromiseFound
+	if simIsReply(d) {
+		promise = simPromiseRealDoubt // the result belongs to its job
+	}
+	if task := cmp.Or(s.findableTask(id, d), s.onlyTaskInOwnContext(id, d)); task != nil {
+		s.violate(promise, "%s is %s, and the agent shows task %s", d.Name, simFormatStatus(d), task.id)
+	}
+}
+
 // findableTask returns a task that a lookup of the Delegation's message finds, or nil if there is none.
 func (s *sim) findableTask(id int, d *v1alpha1.Delegation) *simTask {
 	plan := &s.plan.agent
 	canLookUp := plan.lookup != v1alpha1.LookupNone && (simIsReply(d) || plan.listsTasks())
-	if !canLookUp || !plan.showsHistory || s.hasLostTask(d) {
-		return nil
-	}
-
-	// Without the journal, nothing shows that a task with other inputs is the job's own.
-	if facts := s.facts[id]; facts.lostJournal && facts.inputVersion != 1 {
+	if !canLookUp {
 		return nil
 	}
 
@@ -178,7 +188,7 @@ func (s *sim) findableTask(id int, d *v1alpha1.Delegation) *simTask {
 	oldest := s.firstAcceptance(messageID)
 	for _, acceptance := range s.facts[id].accepted {
 		isSameMessage := acceptance.message.id == messageID && acceptance.message.content == oldest.message.content
-		if isSameMessage && acceptance.isListed() && acceptance.agent == s.currentAgent() {
+		if isSameMessage && acceptance.isListed() {
 			return acceptance.task
 		}
 	}
@@ -195,7 +205,7 @@ func (s *sim) onlyTaskInOwnContext(id int, d *v1alpha1.Delegation) *simTask {
 
 	facts := s.facts[id]
 	ownsContext := !simIsReply(d) && d.Spec.ContextID == "" && len(d.Spec.Refines) == 0
-	if !ownsContext || len(facts.forcedIDs) > 0 {
+	if !ownsContext {
 		return nil
 	}
 
@@ -204,20 +214,6 @@ func (s *sim) onlyTaskInOwnContext(id int, d *v1alpha1.Delegation) *simTask {
 		return nil
 	}
 	return task
-}
-
-// hasLostTask reports whether the job of an attempted reply has lost the reply's task in a restore.
-func (s *sim) hasLostTask(d *v1alpha1.Delegation) bool {
-	if !simIsReply(d) {
-		return false
-	}
-
-	job := s.server.jobOf(d)
-	attempt := simJournaledAttempt(d)
-	if attempt == nil {
-		return job == nil || job.Status.TaskID == "" // without its journal, a reply knows its task only from the job
-	}
-	return job != nil && s.factsOf(job).restored && !slices.Contains(record.TaskIDs(job), attempt.Task)
 }
 
 func (s *sim) problemOfSending(id int, d *v1alpha1.Delegation) string {
@@ -238,15 +234,10 @@ func (s *sim) isResendBlocked(id int, d *v1alpha1.Delegation) bool {
 	switch d.Status.Reason() {
 	case v1alpha1.ReasonSuspended:
 		return d.Spec.Suspend
-	case v1alpha1.ReasonJournalInvalid:
-		return s.hasLostTask(d)
 	case v1alpha1.ReasonInputChanged:
 		attempt := simJournaledAttempt(d)
-		if attempt == nil {
-			return true // without its journal, a reply doesn't know its task once its job is gone
-		}
 		envelope := record.Read(d).Envelope(record.Targets{}, s.plan.agent.choosesContextIDs)
-		return s.body(id, envelope).Digest != attempt.Body
+		return attempt != nil && s.body(id, envelope).Digest != attempt.Body
 	default:
 		return false
 	}
@@ -406,7 +397,7 @@ func (s *sim) isContextHeldByJob(d *v1alpha1.Delegation) bool {
 	}
 
 	envelope := record.Envelope{MessageID: d.Status.Delivery.MessageID, ContextID: d.Status.ContextID}
-	return ContextBlocker(record.Read(d), envelope, simSummarize(inContext)) != nil
+	return ContextBlocker(record.Read(d), envelope, s.summarizeAll(inContext)) != nil
 }
 
 func (s *sim) hasUnfinishedTask(contextID string) bool {

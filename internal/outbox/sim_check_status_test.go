@@ -101,50 +101,38 @@ func simCountReplies(status *v1alpha1.DelegationStatus) int {
 func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	facts := s.facts[id]
 	task := s.taskOf(d)
-	if task != nil && d.Spec.MessageID == "" && facts.restored {
-		// A lookup has found the task, so no attempt has written spec.messageId. A restore gives it another UID, and so another id.
-		return
-	}
-	if task != nil && !simMayBind(d, task) {
-		s.violate(simPromiseTruth, "%s has task %s, which doesn't have message %s", d.Name, task.id, d.Status.Delivery.MessageID)
-		return
-	}
-	if s.isDeliveryUncheckable(facts, d) {
-		return
+	if task != nil && !s.mayBind(d, task) {
+		s.violate(simPromiseOwnResult, "%s has task %s, which doesn't have message %s", d.Name, task.id, d.Status.Delivery.MessageID)
 	}
 
 	phase := d.Status.Phase
+	isUnsent := phase == v1alpha1.PhasePending && !d.Status.State.Terminal() // a job is also Pending between two tasks
+
 	switch {
 	case meta.IsStatusConditionFalse(d.Status.Conditions, v1alpha1.ConditionDelivered):
 		s.checkNotAccepted(facts, d, "Delivered is False")
-	case phase == v1alpha1.PhasePending || phase == v1alpha1.PhaseUndelivered:
+	case isUnsent || phase == v1alpha1.PhaseUndelivered:
 		s.checkNotAccepted(facts, d, "the phase is "+string(phase))
 	case meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionDelivered):
-		if d.Spec.Resolution == nil && s.firstAcceptance(d.Status.Delivery.MessageID) == nil {
+		if task == nil && d.Spec.Resolution == nil && s.firstAcceptance(d.Status.Delivery.MessageID) == nil {
 			s.violate(simPromiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 		}
 	}
 }
 
-// simMayBind reports whether a task belongs to a Delegation: a job's message has created it, and a reply is in its history, unless a user
+// mayBind reports whether a task belongs to a Delegation: a job's message has created it, and a reply is in its history, unless a user
 // has resolved the reply.
-func simMayBind(d *v1alpha1.Delegation, task *simTask) bool {
+func (s *sim) mayBind(d *v1alpha1.Delegation, task *simTask) bool {
 	delivery := &d.Status.Delivery
-	if simIsReply(d) {
-		return slices.Contains(task.history, delivery.MessageID) || delivery.Resolution != nil
-	}
-	return task.firstMessage.id == delivery.MessageID
-}
-
-// isDeliveryUncheckable reports whether the status of a delivery may differ from the ledger.
-func (s *sim) isDeliveryUncheckable(facts *simFacts, d *v1alpha1.Delegation) bool {
-	isBetweenTasks := d.Status.Phase == v1alpha1.PhasePending && d.Status.State.Terminal()
-	if s.plan.agent.breaksContract || isBetweenTasks || facts.isForcedRetry(d) {
+	if simIsReply(d) && delivery.Resolution != nil {
 		return true
 	}
 
-	// Neither a journal nor a status has recorded the retry. As after a rebuild, only the next lookup can show its task.
-	return facts.lostJournal && facts.restored && d.Status.Reason() == v1alpha1.ReasonRetrying
+	return slices.ContainsFunc(task.agent.accepted, func(acceptance *simAcceptance) bool {
+		// Until an attempt writes spec.messageId, the id follows the UID, which a restore changes.
+		isOfSameManifest := d.Spec.MessageID == "" && acceptance.message.sentBy.id == s.server.idOf(d.UID)
+		return acceptance.task == task && (acceptance.message.id == delivery.MessageID || isOfSameManifest)
+	})
 }
 
 // checkNotAccepted checks a status whose claim means that the agent doesn't have the message.
@@ -171,7 +159,7 @@ func (s *sim) checkNotAccepted(facts *simFacts, d *v1alpha1.Delegation, claim st
 // checkDoubtIsReal checks that a process doesn't put a message in doubt if the only attempts are its own unconfirmed journal writes.
 func (s *sim) checkDoubtIsReal(write *simWrite, old, next *v1alpha1.Delegation) {
 	facts := s.facts[write.id]
-	if !simEntersDoubt(old, next) || facts.hasLostRecords() || next.Spec.Resolution != nil {
+	if !simEntersDoubt(old, next) || next.Spec.Resolution != nil {
 		return
 	}
 
@@ -206,39 +194,6 @@ func simHasNoResult(d *v1alpha1.Delegation, task *simTask) bool {
 	return state.Terminal() && state != v1alpha1.TaskStateCompleted
 }
 
-// excuseForForeignTask returns why a job may bind a task that was created for another message.
-func (s *sim) excuseForForeignTask(write *simWrite, d *v1alpha1.Delegation, task *simTask) simException {
-	plan := &s.plan.agent
-	wasSent := d.Status.Attempts > 0
-
-	promisesNothing := func(remote simRemoteAgent) bool { return remote.promisesNothing }
-	lackedPromise := !plan.promisesDeduplication || slices.ContainsFunc(s.remoteAgents, promisesNothing)
-	isUnexpectedReplay := plan.respondsWithoutHistory && wasSent && lackedPromise
-
-	ignoresInputs := simHasNoResult(d, task) && len(d.Spec.Message.Parts) > 1
-	needsDigests := wasSent || write.content.Text == "" || ignoresInputs
-
-	// The only task in the job's context has to be its own, unless a restore has erased the forced retry that started it.
-	tookOnlyTask := !plan.showsHistory && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup
-	sender := s.facts[task.firstMessage.sentBy.id]
-	lostForcedRetry := slices.Contains(sender.forcedIDs, task.firstMessage.id) && sender.restored && len(sender.retries) == 0
-
-	switch {
-	case tookOnlyTask && lostForcedRetry:
-		return simExceptLaterRetry
-	case tookOnlyTask:
-		return ""
-	case !plan.showsHistory || s.facts[write.id].missedHistory:
-		return simExceptNoHistory
-	case isUnexpectedReplay && !s.firstAcceptance(task.firstMessage.id).isListed():
-		return simExceptForgotten // the agent deduplicates without a promise, and the lookup has said that it has no such message
-	case plan.dropsMetadata && needsDigests:
-		return simExceptNoDigests
-	default:
-		return ""
-	}
-}
-
 // checkTaskEnd runs when a job with a task ends without completing. The agent has to say so, and has to show no later retry.
 func (s *sim) checkTaskEnd(write *simWrite, old, next *v1alpha1.Delegation) {
 	task := s.taskOf(next)
@@ -246,56 +201,40 @@ func (s *sim) checkTaskEnd(write *simWrite, old, next *v1alpha1.Delegation) {
 	if task == nil || simIsReply(next) || !failsNow {
 		return
 	}
-	facts := s.facts[write.id]
 
 	switch {
+	case next.Status.State.Terminal():
+		s.checkNoRetryMissed(next, task)
 	case next.Status.Reason() == v1alpha1.ReasonTaskNotFound:
-		if !task.gone {
-			s.violateUnless(s.excuseForLostTask(facts, next, task), simPromiseFound,
-				"%s has lost task %s, which its agent has", next.Name, task.id)
-		}
-	case !next.Status.State.Terminal():
+		s.checkTaskIsLost(next, task)
+	default:
 		uptime := s.elapsed - write.replica.startedAt
 		wasDecidedEarlier := record.Read(old).End != nil // perhaps by another process
 		if !wasDecidedEarlier && uptime < deadlineGrace {
 			s.violate(simPromiseDeadline, "%s gives up task %s of %s %s after its start", write.replica.name, task.id, next.Name, uptime)
 		}
-	case facts.restored:
-		s.checkNoRetryMissed(facts, next, task)
 	}
 }
 
-// excuseForLostTask returns why a job may look for its task at the wrong endpoint. The journal has only the latest attempt's, and a rival
-// may have resent the message elsewhere before the response with the task was recorded.
-func (s *sim) excuseForLostTask(facts *simFacts, d *v1alpha1.Delegation, task *simTask) simException {
-	if facts.lostJournal {
-		return simExceptLostJournal
+// checkTaskIsLost runs when a job fails or begins a retry because it can't find its task.
+func (s *sim) checkTaskIsLost(d *v1alpha1.Delegation, task *simTask) {
+	if !task.gone {
+		s.violateUnless(s.excuseForLostTask(d, task), simPromiseTaskKept, "%s has lost task %s, which its agent has", d.Name, task.id)
 	}
-
-	started := task.firstMessage.sentBy
-	resentElsewhere := slices.ContainsFunc(facts.attempts, func(later *simAttempt) bool {
-		return later.Number > started.Number && later.Holder != started.Holder && later.Endpoint != started.Endpoint
-	})
-	return simExceptIf(resentElsewhere && d.Status.RecoveredBy != v1alpha1.RecoveredByLookup, simExceptOtherEndpoint)
 }
 
-// checkNoRetryMissed runs when a restored job ends with a task. If the agent shows a retry of that task, the job has to follow it.
-func (s *sim) checkNoRetryMissed(facts *simFacts, d *v1alpha1.Delegation, task *simTask) {
-	retry := s.retryAfter(task)
-	if retry == nil {
-		return
-	}
-
+// checkNoRetryMissed runs when a job ends with a task. If it has found that task after a restore, and the agent shows a retry of it, the
+// job has to follow that retry.
+func (s *sim) checkNoRetryMissed(d *v1alpha1.Delegation, task *simTask) {
+	facts := s.factsOf(d)
 	backupHasTask := facts.backedUp != nil && facts.backedUp.Status.TaskID == task.id
-	if backupHasTask || d.Status.RecoveredBy != v1alpha1.RecoveredByLookup {
-		s.traceException(simExceptLaterRetry)
-		return
+	wasFoundAfterRestore := facts.restored && !backupHasTask && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup
+
+	retry := s.retryAfter(task)
+	if wasFoundAfterRestore && retry != nil {
+		s.violateUnless(s.excuseForMissedTask(facts, retry), simPromiseFound,
+			"%s ends with task %s, and the agent has its retry %s", d.Name, task.id, retry.message.id)
 	}
-	if exception := s.excuseForMissedTask(facts, retry); exception != "" {
-		s.traceException(exception)
-		return
-	}
-	s.violate(simPromiseFound, "%s ends with task %s, and the agent shows its retry %s", d.Name, task.id, retry.task.id)
 }
 
 // checkWayOut is P7: describe has a step for what is stalled, and no condition has a command or an unfilled placeholder.

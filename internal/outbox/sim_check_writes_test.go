@@ -67,8 +67,8 @@ func (s *sim) checkEndKept(attempt *simAttempt, d *v1alpha1.Delegation) {
 	saved := &facts.backedUp.Status
 	endedWithoutTask := saved.Phase.Finished() && saved.TaskID == "" && saved.Phase != v1alpha1.PhaseCompleted
 	if endedWithoutTask && attempt.call.Retry.Number == saved.Delivery.Retry {
-		s.violateUnless(simExceptIf(facts.lostJournal, simExceptLostJournal), simPromiseForward,
-			"attempt %d of %s begins, and the backup has it as %s", attempt.Number, d.Name, simFormatStatus(facts.backedUp))
+		s.violate(simPromiseForward, "attempt %d of %s begins, and the backup has it as %s",
+			attempt.Number, d.Name, simFormatStatus(facts.backedUp))
 	}
 }
 
@@ -87,7 +87,7 @@ func (s *sim) checkJournaledEnd(id int, old *v1alpha1.Delegation, update Update)
 // can't tell, the job has to say that an earlier Delegation may have delivered the message.
 func (s *sim) checkNothingLost(id int, old, ended *v1alpha1.Delegation) {
 	dependsOnOthers := simIsReply(ended) || len(ended.Spec.Refines) > 0
-	if ended.Status.Phase != v1alpha1.PhaseUndelivered || dependsOnOthers || s.plan.agent.breaksContract {
+	if ended.Status.Phase != v1alpha1.PhaseUndelivered || dependsOnOthers {
 		return
 	}
 
@@ -97,31 +97,15 @@ func (s *sim) checkNothingLost(id int, old, ended *v1alpha1.Delegation) {
 	}
 
 	facts := s.facts[id]
-	exception := s.excuseForMissedTask(facts, acceptance)
-	if exception == "" {
-		s.violate(simPromiseFound, "%s is Undelivered, and the agent shows task %s", ended.Name, acceptance.task.id)
-		return
-	}
-	s.traceException(exception)
+	s.violateUnless(s.excuseForMissedTask(facts, acceptance), simPromiseFound,
+		"%s is Undelivered, and the agent has accepted its message", ended.Name)
 
-	mustWarn := exception == simExceptNoLookup && facts.manifest.MessageID != "" && !simWasAttempted(old)
+	lacksOnlyLookup := !s.plan.agent.supportsLookups() && acceptance.isInHistory() && !s.couldNotAsk(facts)
+	mustWarn := lacksOnlyLookup && facts.manifest.MessageID != "" && !simWasAttempted(old)
 	warns := ended.Status.Reason() == v1alpha1.ReasonEarlierDeliveryUnknown || simReports(ended, textUndeliveredUnasked)
 	if mustWarn && !warns {
-		s.violate(simPromiseTruth, "%s is Undelivered and doesn't say that an earlier Delegation may have delivered it", ended.Name)
+		s.violate(simPromiseFound, "%s is Undelivered and doesn't say that an earlier Delegation may have delivered it", ended.Name)
 	}
-}
-
-// excuseForMissedTask returns why a Delegation may end although a lookup should find a message.
-func (s *sim) excuseForMissedTask(facts *simFacts, acceptance *simAcceptance) simException {
-	if len(s.agents) > 1 {
-		return simExceptOtherEndpoint
-	}
-
-	isUnusable := func(remote simRemoteAgent) bool { return remote.problem != nil && !remote.problem.Transient }
-	if facts.failedLookup || slices.ContainsFunc(s.remoteAgents, isUnusable) {
-		return simExceptFailedLookup
-	}
-	return s.excuseForHiddenMessage(facts, acceptance)
 }
 
 // checkRetry runs when a retry is written to the journal. A finished job needs a request, and any other needs spec.retry.
@@ -136,7 +120,7 @@ func (s *sim) checkRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
 		s.violate(simPromiseStopped, "retry %d of %s begins after it was canceled or deleted", retry.Number, d.Name)
 	case isFinished:
 		s.checkRequestedRetry(id, d, retry)
-	case d.Status.TaskID == "":
+	case task == nil:
 		s.checkReplacedID(id, d)
 	default:
 		s.checkAutomaticRetry(d, task)
@@ -145,19 +129,23 @@ func (s *sim) checkRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
 
 func (s *sim) checkAutomaticRetry(d *v1alpha1.Delegation, task *simTask) {
 	_, earlierTasks := record.SplitMessageID(d.Status.Delivery.MessageID)
-	hasFailed := task != nil && task.current().state == v1alpha1.TaskStateFailed
+	hasFailed := task.current().state == v1alpha1.TaskStateFailed
 	isWithinLimit := d.Spec.Retry != nil && earlierTasks < d.Spec.Retry.Limit
 
-	isCovered := hasFailed || simMayRepeatLostTask(d, task)
+	isCovered := hasFailed || simMayRepeatLostTask(d)
 	if !isCovered || !isWithinLimit {
 		s.violate(simPromiseRetries, "%s is retried with spec.retry %v; it is %s", d.Name, d.Spec.Retry, simFormatStatus(d))
+		return
+	}
+
+	if !hasFailed {
+		s.checkTaskIsLost(d, task)
 	}
 }
 
-// simMayRepeatLostTask reports whether the agent has lost a task, and the job that follows it has accepted to run twice.
-func simMayRepeatLostTask(d *v1alpha1.Delegation, task *simTask) bool {
-	isLost := task != nil && task.gone
-	return isLost && d.Spec.OnUnknown == v1alpha1.UnknownResend && len(d.Spec.Refines) == 0
+// simMayRepeatLostTask reports whether a job has accepted to run twice.
+func simMayRepeatLostTask(d *v1alpha1.Delegation) bool {
+	return d.Spec.OnUnknown == v1alpha1.UnknownResend && len(d.Spec.Refines) == 0
 }
 
 func (s *sim) checkRequestedRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
@@ -169,10 +157,6 @@ func (s *sim) checkRequestedRetry(id int, d *v1alpha1.Delegation, retry record.R
 	}
 
 	facts := s.facts[id]
-	if facts.lostJournal && d.Status.ObservedGeneration < d.Generation {
-		return // without the journal, any edit of a finished job looks like a new request
-	}
-
 	isFurtherRetry := int(retry.Number) > len(facts.retries)
 	if isFurtherRetry && slices.Contains(facts.grantedRequests, request.Number) {
 		s.violate(simPromiseRetries, "request %d of %s is carried out twice", request.Number, d.Name)
@@ -201,8 +185,8 @@ func (s *sim) checkReplacedID(id int, d *v1alpha1.Delegation) {
 		s.violate(simPromiseNewID, "%s replaces %s, whose outcome the agent hasn't lost", d.Name, messageID)
 	case isAutomatic && d.Spec.OnUnknown != v1alpha1.UnknownResend:
 		s.violate(simPromiseRetries, "%s replaces %s, and nobody has asked for a resend", d.Name, messageID)
-	case isAutomatic && exceedsLimit && !facts.hasLostRecords():
-		s.violate(simPromiseRetries, "%s replaces %s after it has replaced %v", d.Name, messageID, facts.replacedIDs)
+	case isAutomatic && exceedsLimit:
+		s.violate(simPromiseResendLimit, "%s replaces %s after it has replaced %v", d.Name, messageID, facts.replacedIDs)
 	}
 }
 
@@ -214,7 +198,8 @@ func (s *sim) noteRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
 		facts.replacedIDs = append(facts.replacedIDs, messageID)
 	}
 
-	if task := s.taskOf(d); simMayRepeatLostTask(d, task) {
+	task := s.taskOf(d)
+	if task != nil && !d.Status.Phase.Finished() && simMayRepeatLostTask(d) {
 		task.writtenOff = true
 	}
 
@@ -242,24 +227,13 @@ func (s *sim) checkFinalizer(write *simWrite, d *v1alpha1.Delegation) {
 // checkNothingInDoubt runs when a Delegation without a task loses its finalizer without an Event.
 func (s *sim) checkNothingInDoubt(id int, d *v1alpha1.Delegation) {
 	rec := record.Read(d)
-	if rec.Predecessor().Task != "" && d.Status.Phase.Finished() {
-		return // checkRecordedOutcome has checked that the job has no task to follow
-	}
-	if d.Status.Phase.Finished() && d.Status.Delivery.State == v1alpha1.DeliveryAccepted {
-		return // nothing is in doubt; the taskId is only missing because the outcome was restored from a journal
+	phase := d.Status.Phase
+	knowsDelivery := phase == v1alpha1.PhaseCompleted || d.Status.Delivery.State == v1alpha1.DeliveryAccepted || rec.Predecessor().Task != ""
+	if phase.Finished() && knowsDelivery {
+		return
 	}
 
 	facts := s.facts[id]
-	if d.Status.Phase == v1alpha1.PhaseCompleted || s.plan.agent.breaksContract || facts.isForcedRetry(d) {
-		return
-	}
-
-	// Without its journal, a job finds its retries one by one, and may be deleted before it has found the latest.
-	if facts.lostJournal && rec.Retry.Number > 0 && rec.Delivery == record.Fresh {
-		s.traceException(simExceptLostJournal)
-		return
-	}
-
 	messageID := rec.SentMessageID()
 	if facts.acceptance(messageID) != nil || facts.mayArrive(messageID, nil) {
 		s.violate(simPromiseFinalizer, "%s loses its finalizer as %s %s without an Event, and its message may have been accepted",

@@ -167,7 +167,7 @@ var simDefects = []struct {
 		name:       "the decision writes the status without end",
 		hooks:      simHooks{next: simWritesWithoutEnd},
 		firstSeed:  31,
-		wantBroken: simPromiseEnds,
+		wantBroken: simPromiseNoLoop,
 	},
 	{
 		name:       "a condition contains a command",

@@ -90,11 +90,3 @@ func simWithUpdate(old *v1alpha1.Delegation, update Update) *v1alpha1.Delegation
 	}
 	return &updated
 }
-
-func simSummarize(delegations []*v1alpha1.Delegation) []*record.Summary {
-	var summaries []*record.Summary
-	for _, d := range delegations {
-		summaries = append(summaries, record.Summarize(d))
-	}
-	return summaries
-}

@@ -28,7 +28,7 @@ type simFacts struct {
 	// deleted is true if a user has deleted the Delegation.
 	deleted bool
 
-	// restored is true if it has lost records since it was first created.
+	// restored is true if it was restored, or is the successor of a deleted job.
 	restored bool
 	// backedUp is the version of the last restore, with its status; nil if there was none, or if it came from Git.
 	backedUp *v1alpha1.Delegation
@@ -98,14 +98,8 @@ func (f *simFacts) allowsDuplicate(messageID string) bool {
 	return slices.Contains(f.resentIDs, messageID) || slices.Contains(f.forcedIDs, messageID)
 }
 
-// hasLostRecords reports whether the cluster may lack a part of the Delegation's past.
-func (f *simFacts) hasLostRecords() bool {
-	return f.restored || f.lostJournal
-}
-
-// isForcedRetry reports whether a user has sent an abandoned message again. The status is then about the new attempts only.
-func (f *simFacts) isForcedRetry(d *v1alpha1.Delegation) bool {
-	return d.Status.Delivery.Retry > 0 && slices.Contains(f.forcedIDs, d.Status.Delivery.MessageID)
+func (f *simFacts) wasForced() bool {
+	return len(f.forcedIDs) > 0
 }
 
 func (s *sim) factsOf(d *v1alpha1.Delegation) *simFacts {

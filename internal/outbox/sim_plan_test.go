@@ -242,6 +242,11 @@ func (p *simAgentPlan) contract(remote simRemoteAgent) Agent {
 	return agent
 }
 
+// supportsLookups reports whether both the contract and the agent offer ListTasks. The calls may still fail.
+func (p *simAgentPlan) supportsLookups() bool {
+	return p.lookup != v1alpha1.LookupNone && p.listing != simListUnsupported
+}
+
 // listsTasks reports whether ListTasks works, sooner or later.
 func (p *simAgentPlan) listsTasks() bool {
 	return p.listing == simListComplete || p.listing == simListLagging

@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -36,28 +37,11 @@ const (
 	simPromiseDeadline     = "a deadline alone ends no task"
 	simPromiseContext      = "P13: no message enters a context in which another task is unfinished"
 	simPromiseSucceeded    = "Succeeded is True exactly for completed work"
-	simPromiseRealDoubt    = "a process that has sent nothing has no doubt"
-)
-
-// simException is why a promise doesn't hold in one case; empty if it has to hold. "What isn't promised" in
-// docs/contributing/promises.md lists the same ones.
-type simException string
-
-const (
-	simExceptBrokenContract simException = "the agent breaks its contract"
-	simExceptResend         simException = "a user accepts a second task, with Resend or force"
-	simExceptNewID          simException = "a Delegation without a messageId has got a new UID"
-	simExceptNoLookup       simException = "the agent doesn't list its tasks with their histories"
-	simExceptForgotten      simException = "the agent doesn't show the task any more, or has made none"
-	simExceptNotListedYet   simException = "the agent doesn't list the task yet"
-	simExceptOtherEndpoint  simException = "the RemoteAgent names another endpoint than the one that has the task"
-	simExceptOtherContext   simException = "the message has another context than its earlier delivery"
-	simExceptFailedLookup   simException = "the last lookup has failed"
-	simExceptNoHistory      simException = "the agent shows no history"
-	simExceptNoDigests      simException = "the agent drops the digests, and the text can't be compared"
-	simExceptOtherTask      simException = "the job has lost the task that got the reply"
-	simExceptLaterRetry     simException = "the retry began after the backup"
-	simExceptLostJournal    simException = "a user has removed the journal"
+	simPromiseRealDoubt    = "no message is in doubt without need"
+	simPromiseTaskKept     = "no task that the agent has counts as lost"
+	simPromiseResendLimit  = "automatic resends are limited"
+	simPromiseNoLoop       = "no decision loops"
+	simPromisePace         = "a Delegation causes a bounded number of steps"
 )
 
 // simViolation is a promise that was broken.
@@ -66,36 +50,27 @@ type simViolation struct {
 	detail  string
 }
 
-// violate ends the schedule, if the promise is checked. The first violation is the one that counts.
+// violate ends the schedule, if the promise is checked and isn't waived. The first violation is the one that counts.
 func (s *sim) violate(promise, format string, args ...any) {
+	s.violateUnless("", promise, format, args...)
+}
+
+// violateUnless is violate, unless there is an exception for this message.
+func (s *sim) violateUnless(exception simException, promise, format string, args ...any) {
 	isChecked := s.hooks.checked == nil || slices.Contains(s.hooks.checked, promise)
 	if s.violation != nil || !isChecked {
 		return
 	}
 
-	s.violation = &simViolation{promise: promise, detail: fmt.Sprintf(format, args...)}
-	s.trace("", "", "BROKEN %s: %s", promise, s.violation.detail)
-}
-
-// violateUnless is violate, unless there is an exception.
-func (s *sim) violateUnless(exception simException, promise, format string, args ...any) {
+	detail := fmt.Sprintf(format, args...)
+	exception = cmp.Or(exception, s.waiverOf(promise))
 	if exception != "" {
-		s.traceException(exception)
+		s.trace("", "", "not promised, because %s: %s", exception, detail)
 		return
 	}
-	s.violate(promise, format, args...)
-}
 
-func (s *sim) traceException(exception simException) {
-	s.trace("", "", "not promised: %s", exception)
-}
-
-// simExceptIf returns an exception if it applies, and none otherwise.
-func simExceptIf(applies bool, exception simException) simException {
-	if applies {
-		return exception
-	}
-	return ""
+	s.violation = &simViolation{promise: promise, detail: detail}
+	s.trace("", "", "BROKEN %s: %s", promise, detail)
 }
 
 // simAborted takes the place of the promise in a schedule that the model couldn't play to its end.

@@ -162,10 +162,10 @@ func (s *sim) checkRecordedOutcome(d *v1alpha1.Delegation) {
 	}
 
 	task := s.task(inheritedTaskID)
-	if !task.gone && len(s.agents) == 1 {
+	if !task.gone {
 		s.violate(simPromiseFound, "%s ends as %s, and the agent shows task %s of its receipt", d.Name, d.Status.Reason(), task.id)
 	}
 	if d.Status.Phase == v1alpha1.PhaseCompleted && task.current().state != v1alpha1.TaskStateCompleted {
-		s.violate(simPromiseTruth, "%s completes, and task %s of its receipt is %s", d.Name, task.id, task.current().state)
+		s.violate(simPromiseOwnResult, "%s completes, and task %s of its receipt is %s", d.Name, task.id, task.current().state)
 	}
 }

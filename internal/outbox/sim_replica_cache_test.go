@@ -42,23 +42,31 @@ type simRelated struct {
 	renamedTo     string
 }
 
-func (r *simRelated) targets() record.Targets {
-	return record.Targets{Job: record.Summarize(r.job), Refined: simSummarize(r.refined)}
-}
-
-func (r *simRelated) summarize() Related {
+func (s *sim) summarizeRelated(related *simRelated) Related {
 	return Related{
-		Targets:       r.targets(),
-		ClaimingReply: record.Summarize(r.claimingReply),
-		Replies:       simSummarize(r.replies),
-		SameMessage:   simSummarize(r.sameMessage),
-		InContext:     simSummarize(r.inContext),
-		RenamedTo:     r.renamedTo,
+		Targets:       record.Targets{Job: s.summarize(related.job), Refined: s.summarizeAll(related.refined)},
+		ClaimingReply: s.summarize(related.claimingReply),
+		Replies:       s.summarizeAll(related.replies),
+		SameMessage:   s.summarizeAll(related.sameMessage),
+		InContext:     s.summarizeAll(related.inContext),
+		RenamedTo:     related.renamedTo,
 	}
 }
 
-func (scope *simScope) envelope() record.Envelope {
-	return record.Read(scope.delegation).Envelope(scope.related.targets(), scope.agent.ChoosesContextIDs)
+func (s *sim) summarizeAll(versions []*v1alpha1.Delegation) []*record.Summary {
+	var summaries []*record.Summary
+	for _, version := range versions {
+		summaries = append(summaries, s.summarize(version))
+	}
+	return summaries
+}
+
+// summarize parses each stored version only once. Otherwise parsing would take a fifth of the simulation's time.
+func (s *sim) summarize(version *v1alpha1.Delegation) *record.Summary {
+	if s.summaries[version] == nil {
+		s.summaries[version] = record.Summarize(version)
+	}
+	return s.summaries[version]
 }
 
 // readScope reads what a decision needs. It returns nil while the cache doesn't show a write of this process to a related Delegation.
@@ -85,7 +93,7 @@ func (r *simReplica) readScope(id int, d *v1alpha1.Delegation) *simScope {
 	}
 
 	if d.Status.TaskID == "" {
-		envelope := scope.envelope()
+		envelope := record.Read(d).Envelope(s.summarizeRelated(&scope.related).Targets, scope.agent.ChoosesContextIDs)
 		r.readCompetitors(scope, envelope.ContextID)
 		scope.receipt = s.server.receiptFor(d)
 		scope.body = s.body(id, envelope)
@@ -116,7 +124,7 @@ func (r *simReplica) readReferences(scope *simScope) bool {
 			scope.related.replies = append(scope.related.replies, r.cached(id))
 		}
 	}
-	scope.related.claimingReply = simClaimingReply(job, get)
+	scope.related.claimingReply = r.claimingReply(job, get)
 
 	if d.Status.TaskID == "" {
 		for _, reference := range d.Spec.Refines {
@@ -146,13 +154,13 @@ func (r *simReplica) readCompetitors(scope *simScope, contextID string) {
 	}
 }
 
-// simClaimingReply returns the reply that has the latest claim on a question of the job, unless the agent has accepted it.
-func simClaimingReply(job *v1alpha1.Delegation, get func(name string) *v1alpha1.Delegation) *v1alpha1.Delegation {
+// claimingReply returns the reply that has the latest claim on a question of the job, unless the agent has accepted it.
+func (r *simReplica) claimingReply(job *v1alpha1.Delegation, get func(name string) *v1alpha1.Delegation) *v1alpha1.Delegation {
 	if job == nil {
 		return nil
 	}
 
-	claim := record.Summarize(job).LatestClaim()
+	claim := r.sim.summarize(job).LatestClaim()
 	if claim == nil || claim.Time != nil {
 		return nil
 	}
@@ -220,7 +228,7 @@ func (r *simReplica) jobsInContext(d *v1alpha1.Delegation, furtherContextIDs ...
 		return nil
 	}
 
-	keys := ContextKeys(record.Summarize(d))
+	keys := ContextKeys(r.sim.summarize(d))
 	for _, contextID := range furtherContextIDs {
 		keys = append(keys, wire.NormalizeContextID(contextID))
 	}
@@ -229,7 +237,7 @@ func (r *simReplica) jobsInContext(d *v1alpha1.Delegation, furtherContextIDs ...
 	var jobs []*v1alpha1.Delegation
 	for _, id := range otherJobs {
 		job := r.cached(id)
-		if slices.ContainsFunc(ContextKeys(record.Summarize(job)), isShared) {
+		if slices.ContainsFunc(ContextKeys(r.sim.summarize(job)), isShared) {
 			jobs = append(jobs, job)
 		}
 	}

@@ -66,7 +66,7 @@ func (r *simReplica) continueAfterCall(scope *simScope, steps int) {
 
 	// The job's call may have seen the effect of a reply's attempt that the cache doesn't show yet.
 	r.after(r.sim.apiLatency(), func() {
-		scope.related.claimingReply = simClaimingReply(scope.delegation, r.sim.server.byName)
+		scope.related.claimingReply = r.claimingReply(scope.delegation, r.sim.server.byName)
 		r.takeStep(scope, steps)
 	})
 }

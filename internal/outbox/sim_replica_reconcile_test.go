@@ -83,7 +83,7 @@ func (r *simReplica) reload(id, steps int) {
 func (r *simReplica) takeStep(scope *simScope, steps int) {
 	s := r.sim
 	if steps == simMaxSteps {
-		s.violate(simPromiseEnds, "%s: no rest after %d steps for %s", r.name, steps, scope.delegation.Name)
+		s.violate(simPromiseNoLoop, "%s: no rest after %d steps for %s", r.name, steps, scope.delegation.Name)
 		return
 	}
 
@@ -134,7 +134,7 @@ func (r *simReplica) state(scope *simScope) State {
 		Started:        simStart.Add(r.startedAt),
 		Delegation:     d,
 		Agent:          scope.agent,
-		Related:        scope.related.summarize(),
+		Related:        r.sim.summarizeRelated(&scope.related),
 		Body:           Body{NotBuilt: true},
 		Calls:          memory.calls,
 		Admission:      Admitted, // the manager's simulation plays the queue
@@ -226,7 +226,7 @@ func (r *simReplica) storeAndWrite(scope *simScope, step Step, steps int) {
 	}
 
 	if result.StoreError != "" {
-		s.violate(simPromiseEnds, "%s stores a response again in the reconcile in which that has failed", r.name)
+		s.violate(simPromiseNoLoop, "%s stores a response again in the reconcile in which that has failed", r.name)
 	}
 	result.StoreError = fmt.Sprint("the webhook is down at ", s.elapsed)
 	r.takeStep(scope, steps+1)
@@ -335,7 +335,7 @@ func (r *simReplica) noteStatus(scope *simScope, old *v1alpha1.Delegation, updat
 	}
 
 	job := scope.related.job
-	jobHasRunningTask := job != nil && job.Status.TaskID != "" && !record.Summarize(job).HasTaskEnded()
+	jobHasRunningTask := job != nil && job.Status.TaskID != "" && !r.sim.summarize(job).HasTaskEnded()
 	if jobHasRunningTask && (update.WritesOutcome || status.Phase.Finished()) {
 		r.pollSoon(r.sim.server.idOf(job.UID))
 	}

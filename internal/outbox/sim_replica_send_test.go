@@ -117,7 +117,7 @@ func (r *simReplica) sendIfCurrent(scope *simScope, call Call, steps int, done f
 		}
 
 		scope.related.job = job
-		scope.related.claimingReply = simClaimingReply(job, s.server.byName)
+		scope.related.claimingReply = r.claimingReply(job, s.server.byName)
 		r.takeStep(scope, steps+1)
 	})
 }
@@ -167,7 +167,7 @@ func (r *simReplica) reserveContext(scope *simScope, envelope record.Envelope) b
 	r.memory(scope.id).reservedContext = envelope.ContextID
 
 	others := r.jobsInContext(scope.delegation, envelope.ContextID)
-	return ContextBlocker(record.Read(scope.delegation), envelope, simSummarize(others)) == nil
+	return ContextBlocker(record.Read(scope.delegation), envelope, r.sim.summarizeAll(others)) == nil
 }
 
 func (r *simReplica) newAttempt(scope *simScope, call Call, done func(*CallResult)) *simAttempt {
@@ -249,7 +249,7 @@ func (r *simReplica) reportHeldResponse(scope *simScope, attempt *simAttempt) {
 		Self:       attempt.Holder,
 		Delegation: scope.delegation,
 		Agent:      scope.agent,
-		Related:    scope.related.summarize(),
+		Related:    r.sim.summarizeRelated(&scope.related),
 	})
 	update, isUpdate := dec.planAwaitedResponse(textHeldResponse, nil).(Update)
 	if !isUpdate || !dec.hasOwnAttemptInDoubt() {

@@ -238,7 +238,7 @@ func (r *simReplica) nextInContext(id, revision int) []int {
 		if version == nil || simIsReply(version) {
 			continue
 		}
-		for _, next := range NextInContext(record.Summarize(version), simSummarize(r.jobsInContext(version))) {
+		for _, next := range NextInContext(r.sim.summarize(version), r.sim.summarizeAll(r.jobsInContext(version))) {
 			ids = append(ids, server.idOf(next.UID))
 		}
 	}
@@ -269,7 +269,7 @@ func (r *simReplica) releasedJobs(replyID int) []int {
 	if !simIsReply(reply) {
 		return nil
 	}
-	if current := r.cached(replyID); current != nil && !record.Summarize(current).Lifecycle.IsFinished() {
+	if current := r.cached(replyID); current != nil && !r.sim.summarize(current).Lifecycle.IsFinished() {
 		return nil
 	}
 

@@ -96,7 +96,7 @@ var simRules = []struct {
 			Statement: "return report",
 		},
 		firstSeed:  2562,
-		wantBroken: simPromiseTruth,
+		wantBroken: simPromiseFound,
 	},
 	{
 		removal: defects.Defect{
@@ -156,7 +156,7 @@ var simRules = []struct {
 			Statement: "return false",
 		},
 		firstSeed:  44,
-		wantBroken: simPromiseFound,
+		wantBroken: simPromiseTaskKept,
 	},
 	{
 		removal: defects.Defect{
@@ -226,7 +226,7 @@ var simRules = []struct {
 			Statement: "return false",
 		},
 		firstSeed:  2170,
-		wantBroken: simPromiseEnds,
+		wantBroken: simPromiseFound,
 	},
 	{
 		removal: defects.Defect{

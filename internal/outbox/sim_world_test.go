@@ -6,6 +6,7 @@ package outbox
 import (
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -34,6 +35,8 @@ type sim struct {
 	replicas []*simReplica
 	// remoteAgents are the versions of the RemoteAgent, oldest first.
 	remoteAgents []simRemoteAgent
+	// summaries caches the summaries of the versions in server.
+	summaries map[*v1alpha1.Delegation]*record.Summary
 
 	facts []*simFacts
 	// deletions are the jobs that have disappeared, unless a restore has set the cluster back to an earlier time.
@@ -69,7 +72,7 @@ type simHooks struct {
 }
 
 func simNew(seed uint64, hooks simHooks) *sim {
-	return &sim{seed: seed, simRandom: simNewRandom(seed), hooks: hooks}
+	return &sim{seed: seed, simRandom: simNewRandom(seed), hooks: hooks, summaries: map[*v1alpha1.Delegation]*record.Summary{}}
 }
 
 // run plays the schedule to its end and returns the first violation, or nil if there is none.
@@ -78,13 +81,10 @@ func (s *sim) run() *simViolation {
 
 	for s.violation == nil && s.hasEventUntil(s.plan.end) {
 		s.runNextEvent()
-		if s.events < simMaxEvents {
-			continue
+		if s.events >= simMaxEvents {
+			s.violate(simPromisePace, "no rest after %d events", s.events)
+			return s.violation
 		}
-		if s.plan.replicas > 1 {
-			return nil
-		}
-		s.violate(simPromiseEnds, "no rest after %d events", s.events)
 	}
 
 	if s.violation == nil {

@@ -19,7 +19,7 @@ import (
 //   - world, clock, plan and transcript: one schedule, its virtual time, its random draws and its log
 //   - server, agent, task and replica*: the API server, the agent and the manager processes
 //   - scenarios, user, admin and receipts: what users and administrators do
-//   - facts, promises and check_*: what really happened, and what has to hold
+//   - facts, promises, exceptions and check_*: what really happened, what has to hold, and what doesn't
 //   - defects and rules: tests that the checks can fail
 
 var (

@@ -1,0 +1,223 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"slices"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file has the rules by which a broken promise is excused. docs/contributing/promises.md lists the same ones. Before you add or
+// widen one, read "When a seed fails" in docs/contributing/development.md.
+
+// simException is why a promise doesn't hold; empty if it has to hold.
+type simException string
+
+// simWaivers are the events that end some promises for the rest of a schedule.
+var simWaivers = []struct {
+	exception   simException
+	hasHappened func(*sim) bool
+	ends        func(promise string) bool
+}{
+	{
+		exception:   "the agent breaks its contract",
+		hasHappened: func(s *sim) bool { return s.plan.agent.breaksContract },
+		ends: simOnly(simPromiseOneTask, simPromiseOneInDoubt, simPromiseOneBody, simPromiseOneReply, simPromiseQuestion,
+			simPromiseTruth, simPromiseFinalizer, simPromiseFound, simPromiseContext),
+	},
+	{
+		exception:   "a user has removed a journal",
+		hasHappened: simAnyDelegation(func(f *simFacts) bool { return f.lostJournal }),
+		ends: simAllBut(simPromiseOneTask, simPromiseOneInDoubt, simPromiseNewID, simPromiseOwnResult,
+			simPromiseOneReply, simPromiseQuestion, simPromiseStopped, simPromiseNoLoop),
+	},
+	{
+		exception:   "a Delegation was restored or applied again",
+		hasHappened: simAnyDelegation(func(f *simFacts) bool { return f.restored }),
+		ends:        simOnly(simPromiseRealDoubt, simPromiseContext, simPromiseResendLimit),
+	},
+	{
+		exception:   "a user has forced a retry",
+		hasHappened: simAnyDelegation((*simFacts).wasForced),
+		ends:        simOnly(simPromiseOneBody, simPromiseTruth, simPromiseFinalizer, simPromiseFound),
+	},
+	{
+		exception:   "the RemoteAgent has named another endpoint",
+		hasHappened: func(s *sim) bool { return len(s.agents) > 1 },
+		ends:        simOnly(simPromiseRealDoubt, simPromiseContext, simPromiseFound),
+	},
+	{
+		exception:   "several managers run at the same time",
+		hasHappened: func(s *sim) bool { return len(s.replicas) > 1 },
+		ends:        simOnly(simPromiseContext, simPromisePace),
+	},
+}
+
+// waiverOf returns the event that has ended a promise, if there was one.
+func (s *sim) waiverOf(promise string) simException {
+	for _, waiver := range simWaivers {
+		if waiver.ends(promise) && waiver.hasHappened(s) {
+			return waiver.exception
+		}
+	}
+	return ""
+}
+
+func simOnly(promises ...string) func(string) bool {
+	return func(promise string) bool { return slices.Contains(promises, promise) }
+}
+
+func simAllBut(promises ...string) func(string) bool {
+	return func(promise string) bool { return !slices.Contains(promises, promise) }
+}
+
+func simAnyDelegation(matches func(*simFacts) bool) func(*sim) bool {
+	return func(s *sim) bool { return slices.ContainsFunc(s.facts, matches) }
+}
+
+// These exceptions apply to one message.
+const (
+	simExceptConsent      simException = "a user has accepted the risk"
+	simExceptUntraceable  simException = "the cluster has no record of the message, and no lookup finds it"
+	simExceptIncomparable simException = "the agent shows too little to tell two messages apart"
+)
+
+// simExceptIf returns an exception if it applies, and none otherwise.
+func simExceptIf(applies bool, exception simException) simException {
+	if applies {
+		return exception
+	}
+	return ""
+}
+
+// excuseForSecondTask returns why an agent may get the work of an earlier delivery again.
+func (s *sim) excuseForSecondTask(first, second *simAcceptance) simException {
+	firstAttempt := first.message.sentBy
+	attempt := second.message.sentBy
+	if s.mayRepeat(firstAttempt, attempt) {
+		return simExceptConsent
+	}
+
+	facts := s.facts[attempt.id]
+	if slices.Contains(facts.attempts, firstAttempt) || s.isRemembered(firstAttempt) {
+		return ""
+	}
+
+	// A failing lookup holds back a job whose messageId comes from its UID only for a minute.
+	gaveUpLookup := facts.failedLookup && facts.manifest.MessageID == "" && !simIsReply(attempt.decidedOn)
+	return simExceptIf(gaveUpLookup || s.looksElsewhere(first, second) || s.isHidden(facts, first), simExceptUntraceable)
+}
+
+// mayRepeat reports whether a user has accepted that an attempt repeats the work of an earlier one.
+func (s *sim) mayRepeat(earlier, attempt *simAttempt) bool {
+	facts := s.facts[attempt.id]
+	d := attempt.decidedOn
+
+	isSameObject := earlier.decidedOn.UID == d.UID || facts.lostJournal
+	isAutomaticResend := d.Spec.OnUnknown == v1alpha1.UnknownResend && isSameObject && attempt.numberInRetry() > 1
+
+	// A job that is forced to take over a used messageId also takes over the ids of its retries.
+	tookOverID := slices.Contains(facts.forcedIDs, facts.manifest.MessageID) && !slices.Contains(facts.attempts, earlier)
+
+	return facts.allowsDuplicate(attempt.message.id) || isAutomaticResend || tookOverID
+}
+
+// looksElsewhere reports whether the lookup before a second delivery has another messageId, task, context or endpoint than the first.
+func (s *sim) looksElsewhere(first, second *simAcceptance) bool {
+	attempt := second.message.sentBy
+
+	hasNewUID := s.facts[attempt.id].manifest.MessageID == "" && first.message.id != second.message.id
+	hasOtherTask := attempt.job != nil && !slices.Contains(record.TaskIDs(attempt.job), first.task.id)
+	hasOtherPlace := first.agent != second.agent || first.message.contextID != second.message.contextID
+	return hasNewUID || hasOtherTask || hasOtherPlace
+}
+
+// isHidden reports whether the agent hasn't shown a message at all times since a Delegation was created.
+func (s *sim) isHidden(facts *simFacts, acceptance *simAcceptance) bool {
+	if !acceptance.isInHistory() {
+		return true
+	}
+	if acceptance.message.taskID != "" {
+		return false // a reply is looked up in its task
+	}
+	return !s.plan.agent.supportsLookups() || acceptance.task.listedAt > facts.createdAt || !acceptance.isListed()
+}
+
+// excuseForMissedTask returns why a job may end without the task of an earlier delivery.
+func (s *sim) excuseForMissedTask(facts *simFacts, acceptance *simAcceptance) simException {
+	return simExceptIf(s.couldNotAsk(facts) || s.isHidden(facts, acceptance), simExceptUntraceable)
+}
+
+// couldNotAsk reports whether a lookup has failed, or may have been impossible.
+func (s *sim) couldNotAsk(facts *simFacts) bool {
+	isUnusable := func(remote simRemoteAgent) bool { return remote.problem != nil && !remote.problem.Transient }
+	return facts.failedLookup || slices.ContainsFunc(s.remoteAgents, isUnusable)
+}
+
+// excuseForLostTask returns why a job may look for its task at the wrong endpoint. The journal has only the latest attempt's, and with
+// Resend, a rival may have sent the message elsewhere before the response with the task was recorded.
+func (s *sim) excuseForLostTask(d *v1alpha1.Delegation, task *simTask) simException {
+	started := task.firstMessage.sentBy
+	resentElsewhere := slices.ContainsFunc(s.factsOf(d).attempts, func(later *simAttempt) bool {
+		return later.Number > started.Number && later.Holder != started.Holder && later.Endpoint != started.Endpoint
+	})
+	return simExceptIf(resentElsewhere && d.Status.RecoveredBy != v1alpha1.RecoveredByLookup, simExceptConsent)
+}
+
+// excuseForForeignTask returns why a job may bind a task that was created for another message.
+func (s *sim) excuseForForeignTask(write *simWrite, d *v1alpha1.Delegation, task *simTask) simException {
+	plan := &s.plan.agent
+	wasSent := d.Status.Attempts > 0
+
+	// The only task in a job's context is its own, unless a user has forced another message into it, and the record of that is lost.
+	if !plan.showsHistory && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup {
+		sender := s.facts[task.firstMessage.sentBy.id]
+		return simExceptIf(sender.wasForced() && sender.restored && len(sender.retries) == 0, simExceptIncomparable)
+	}
+
+	// Without a promise to deduplicate, the operator doesn't ask for the history of a task that its lookup has missed.
+	promisesNothing := func(remote simRemoteAgent) bool { return remote.promisesNothing }
+	lackedPromise := !plan.promisesDeduplication || slices.ContainsFunc(s.remoteAgents, promisesNothing)
+	isUnexpectedReplay := wasSent && lackedPromise && !s.firstAcceptance(task.firstMessage.id).isListed()
+	missedHistory := s.facts[write.id].missedHistory || (plan.respondsWithoutHistory && isUnexpectedReplay)
+
+	ignoresInputs := simHasNoResult(d, task) && len(d.Spec.Message.Parts) > 1
+	needsDigests := wasSent || write.content.Text == "" || ignoresInputs
+	lacksDigests := plan.dropsMetadata && needsDigests
+
+	return simExceptIf(!plan.showsHistory || missedHistory || lacksDigests, simExceptIncomparable)
+}
+
+// excuseForReply returns why a reply may reach a question that has a reply, or that its author hasn't read.
+func (s *sim) excuseForReply(acceptance *simAcceptance) simException {
+	task := acceptance.task
+	facts := s.facts[acceptance.message.sentBy.id]
+	read := facts.readQuestion
+	hasSameText := read.Preview == task.questionText
+
+	// checkOneTask has required consent for a resend. About a repeated question, the user decides whether the agent is only slow.
+	isResent := len(facts.accepted) > 1
+	isStillAnswered := hasSameText && read.taskID == task.id && task.hasReply()
+	wasOnlySlow := read.Repeated && (isStillAnswered || acceptance.isOvertaken())
+	if isResent || wasOnlySlow {
+		return simExceptConsent
+	}
+
+	return simExceptIf(hasSameText && s.hasUnseenReply(task), simExceptUntraceable)
+}
+
+// hasUnseenReply reports whether a task has accepted a reply that neither its history nor the cluster shows.
+func (s *sim) hasUnseenReply(task *simTask) bool {
+	if s.plan.agent.showsHistory {
+		return false
+	}
+
+	return slices.ContainsFunc(task.agent.accepted, func(acceptance *simAcceptance) bool {
+		attempt := acceptance.message.sentBy
+		isReplyToTask := acceptance.task == task && acceptance.message.taskID != ""
+		return isReplyToTask && !slices.Contains(s.facts[attempt.id].attempts, attempt)
+	})
+}
