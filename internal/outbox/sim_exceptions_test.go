@@ -206,18 +206,32 @@ func (s *sim) excuseForReply(acceptance *simAcceptance) simException {
 		return simExceptConsent
 	}
 
-	return simExceptIf(hasSameText && s.hasUnseenReply(task), simExceptUntraceable)
+	if !hasSameText || s.plan.agent.showsHistory {
+		return ""
+	}
+	return s.excuseForUnseenReply(task)
 }
 
-// hasUnseenReply reports whether a task has accepted a reply that neither its history nor the cluster shows.
-func (s *sim) hasUnseenReply(task *simTask) bool {
-	if s.plan.agent.showsHistory {
-		return false
-	}
+// excuseForUnseenReply returns why the cluster may not know about a reply that a task has accepted.
+func (s *sim) excuseForUnseenReply(task *simTask) simException {
+	for _, acceptance := range task.agent.accepted {
+		if acceptance.task != task || acceptance.message.taskID == "" {
+			continue
+		}
 
-	return slices.ContainsFunc(task.agent.accepted, func(acceptance *simAcceptance) bool {
 		attempt := acceptance.message.sentBy
-		isReplyToTask := acceptance.task == task && acceptance.message.taskID != ""
-		return isReplyToTask && !slices.Contains(s.facts[attempt.id].attempts, attempt)
-	})
+		if !slices.Contains(s.facts[attempt.id].attempts, attempt) {
+			return simExceptUntraceable
+		}
+		if simWasGivenUp(s.server.objects[attempt.id].lastKnown()) {
+			return simExceptConsent
+		}
+	}
+	return ""
+}
+
+// simWasGivenUp reports whether a user has abandoned or deleted a reply before it completed, and so has reopened its question.
+func simWasGivenUp(reply *v1alpha1.Delegation) bool {
+	isDeletedEarly := reply.DeletionTimestamp != nil && reply.Status.Phase != v1alpha1.PhaseCompleted
+	return isDeletedEarly || reply.Status.Reason() == v1alpha1.ReasonAbandoned
 }
