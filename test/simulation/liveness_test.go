@@ -193,7 +193,7 @@ func (h *history) whenStepIsDue(t *task, index int) time.Time {
 
 	workBegan := t.steps[index-1].at
 	neighbors := h.countNeighbors(h.senderOf(t), workBegan.Add(-maxPollInterval), due)
-	due = due.Add(time.Duration(neighbors*len(namespaces)) * t.agent.timePerPoll())
+	due = due.Add(t.agent.timeForPolls(neighbors*len(namespaces), changed))
 
 	// A new manager begins its poll schedule anew.
 	return due.Add(h.lastRolloutBetween(changed, due).Sub(changed))
@@ -210,7 +210,8 @@ func (h *history) isExpectedToReport(d *v1alpha1.Delegation, t *task, at time.Ti
 
 	// Only a user can find the task of a lost response at an agent that neither deduplicates nor lists.
 	isUnrecoverable := !t.agent.deduplicates && t.agent.lookup == v1alpha1.LookupNone && h.wasHarmed(t.messageID, at)
-	return !isUnrecoverable && !h.isWrittenOff(t, at)
+	awaitsResend := mayRunTwice(d) && journalField(d, "started").Time().After(t.began())
+	return !isUnrecoverable && !awaitsResend && !h.isWrittenOff(t, at)
 }
 
 // lastRolloutBetween returns when a manager was last terminated during an interval, or its start if none was.
@@ -275,6 +276,23 @@ func (h *history) repliesTo(d *v1alpha1.Delegation) []*job {
 // timePerPoll is the time that one poll takes of the agent's rate limit. Messages may take half of it.
 func (a *agent) timePerPoll() time.Duration {
 	return 2 * time.Minute / time.Duration(cmp.Or(a.limits.RequestsPerMinute, 12_000))
+}
+
+// timeForPolls is how long the agent's rate limit may delay some polls that wait from a time on. While messages or
+// cancellations use up a declared limit, only every fifth request is a poll, and a tenth of the limit stays unused.
+func (a *agent) timeForPolls(count int, from time.Time) time.Duration {
+	usual := time.Duration(count) * a.timePerPoll()
+
+	allowed, _ := a.listRequests()
+	isOvertaken := slices.ContainsFunc(allowed, func(r request) bool {
+		isUrgent := r.method == methodSendMessage || r.method == methodCancelTask
+		return isUrgent && r.at.After(from) && r.at.Before(from.Add(usual+showsWithin))
+	})
+	if !isOvertaken || a.limits.RequestsPerMinute == 0 {
+		return usual
+	}
+
+	return time.Duration(count) * 5 * time.Minute / time.Duration(a.limits.RequestsPerMinute) * 10 / 9
 }
 
 // countNeighbors counts the jobs of j's namespace and agent that were unfinished during an interval.

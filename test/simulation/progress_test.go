@@ -19,7 +19,7 @@ const (
 	// sendsWithin is how long a healthy agent may get none of the waiting messages. It exceeds the five minutes for which
 	// the send of a stopped job may hang before that job asks for a user.
 	sendsWithin = 8 * time.Minute
-	// cancelsWithin is the same for cancellations. It ends before a deletion gives up on its task.
+	// cancelsWithin is how long each cancellation may take. It ends before a deletion gives up on its task.
 	cancelsWithin = 4 * time.Minute
 )
 
@@ -93,8 +93,8 @@ func mayBlockOthers(d *v1alpha1.Delegation, at time.Time) bool {
 	return isWanted || meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionStalled)
 }
 
-// checkCancellationGetsThrough checks that the agent is asked to cancel the task of a stopped job, unless it is busy
-// with other cancellations.
+// checkCancellationGetsThrough checks that the agent is asked to cancel the task of a stopped job. At a declared rate
+// limit, each of its other stopped jobs may go first.
 func (h *history) checkCancellationGetsThrough(j *job, a *agent) {
 	stop := j.findFirst(hasTaskToCancel)
 	if stop == nil {
@@ -102,7 +102,7 @@ func (h *history) checkCancellationGetsThrough(j *job, a *agent) {
 	}
 
 	since := latest(stop.at, h.recovered())
-	due := since.Add(cancelsWithin)
+	due := since.Add(cancelsWithin + time.Duration(h.countStoppedJobs(a))*a.timePerPoll())
 	d := j.unfinishedAt(due)
 	t := h.findTask(stop.delegation.Status.TaskID)
 	if d == nil || t == nil || due.After(h.end) {
@@ -111,12 +111,20 @@ func (h *history) checkCancellationGetsThrough(j *job, a *agent) {
 
 	allowed, _ := a.listRequests()
 	isAsked := slices.ContainsFunc(allowed, func(r request) bool {
-		isRelevant := r.taskID() == t.id || r.at.After(since)
-		return r.method == methodCancelTask && isRelevant && r.at.Before(due)
+		return r.method == methodCancelTask && r.taskID() == t.id && r.at.Before(due)
 	})
 	if !isAsked && t.isOpenAt(due) && a.isHealthyDuring(since, due) {
 		h.violate(promiseThrough, "%s is %s, and task %s has got no cancellation by %s", j, describe(d), t.id, h.when(due))
 	}
+}
+
+func (h *history) countStoppedJobs(a *agent) (count int) {
+	for _, j := range h.jobs {
+		if j.agentKey() == a.key && j.findFirst(hasTaskToCancel) != nil {
+			count++
+		}
+	}
+	return count
 }
 
 func hasTaskToCancel(d *v1alpha1.Delegation) bool {

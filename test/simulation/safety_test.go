@@ -65,9 +65,15 @@ func (h *history) checkJob(j *job) {
 	}
 }
 
-// noticedBy returns the time of the last change that a manager must have acted on by a time.
+// noticedBy returns the time of the last change that a manager must have acted on by a time. A write that a pause of the
+// API server has held up may have been decided at the start of that pause.
 func (h *history) noticedBy(at time.Time) time.Time {
-	return at.Add(-h.maxWatchLag - noticesWithin)
+	decided := at.Add(-noticesWithin)
+	if decided.After(h.apiPausedSince) && decided.Before(h.apiPausedUntil) {
+		decided = h.apiPausedSince.Add(-noticesWithin)
+	}
+
+	return decided.Add(-h.maxWatchLag)
 }
 
 // checkArrivals checks that no message was sent more often than the journal says, and none to a gateway that was down
@@ -183,9 +189,18 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 	}
 
 	limit := int(t.agent.limits.MaxActiveTasks)
-	if limit > 0 && len(running) >= limit {
+	if limit > 0 && len(running) >= limit && !h.isReplayWithoutPlace(t) {
 		h.violate(promiseLimit, "task %s begins at %s beside %v with a limit of %d", t.id, h.when(began), running, limit)
 	}
+}
+
+// isReplayWithoutPlace reports whether a replay has started a task after its job had given up its place, because it was
+// suspended or needed a user. Replays bypass the queue.
+func (h *history) isReplayWithoutPlace(t *task) bool {
+	pause := h.senderOf(t).findFirst(func(d *v1alpha1.Delegation) bool {
+		return d.Status.Delivery.State == v1alpha1.DeliveryInDoubt && (d.Spec.Suspend || needsAttention(d))
+	})
+	return t.agent.deduplicates && pause != nil && pause.at.Before(t.began())
 }
 
 // checkSecondTaskIsRepeat checks that a message has two tasks only if the gateway has forwarded it twice, or if a fault

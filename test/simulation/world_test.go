@@ -143,7 +143,8 @@ type faults struct {
 	receiptError error
 	// runError is the API server's response when a manager creates a Delegation, if it isn't nil.
 	runError error
-	// Before apiPausedUntil the API server responds to no request of a manager.
+	// From apiPausedSince to apiPausedUntil the API server responds to no request of a manager.
+	apiPausedSince time.Time
 	apiPausedUntil time.Time
 	// calm is when the last fault of a manager, the API server or an agent's connection ends.
 	calm time.Time
@@ -276,7 +277,10 @@ func (w *world) stopStore(duration time.Duration) {
 func (w *world) pauseAPIServer(duration time.Duration) {
 	w.log("apiserver", "pauses for %s", duration.Round(time.Second))
 	w.disturbFor(duration)
-	w.changeFaults(func(f *faults) { f.apiPausedUntil = time.Now().Add(duration) })
+	w.changeFaults(func(f *faults) {
+		f.apiPausedSince = time.Now()
+		f.apiPausedUntil = time.Now().Add(duration)
+	})
 }
 
 // dice are the random numbers for one purpose.
