@@ -56,10 +56,14 @@ type CallResult struct {
 	Started time.Time
 	// At is when the call ended.
 	At time.Time
-	// Since is when the first of the consecutive calls with this outcome ended.
+	// Since is when the first of the consecutive calls with this outcome ended. A 429 doesn't end a series of
+	// failures.
 	Since time.Time
 	// FailingSince is the time of the first error response since the call last succeeded, or zero if there was none.
 	FailingSince time.Time
+
+	// throttledSeries is the series of failures that a 429 has interrupted. It is zero for any other result.
+	throttledSeries series
 
 	// unconfirmedSince is the start of the first of the consecutive attempts whose journal write has failed, or zero if
 	// this attempt isn't one of them. None of them was sent.
@@ -177,10 +181,7 @@ func (c Calls) Add(key CallKey, result *CallResult, at time.Time) {
 
 	result.Operation = key.Operation
 	result.At = at
-	result.Since = at
-	if previous.Outcome == result.Outcome {
-		result.Since = previous.Since
-	}
+	result.continueSeries(previous)
 
 	if result.IsErrorResponse() {
 		result.FailingSince = cmp.Or(previous.FailingSince, at)
@@ -201,6 +202,29 @@ func (c Calls) Add(key CallKey, result *CallResult, at time.Time) {
 	}
 
 	c[key] = result
+}
+
+// series is a run of calls with the same outcome.
+type series struct {
+	outcome wire.Outcome
+	since   time.Time
+}
+
+// continueSeries sets Since. If a 429 restarted the backoff of a failing call, that call would keep using up the rate
+// limit, and a lost task would never have been missing for long enough.
+func (r *CallResult) continueSeries(previous *CallResult) {
+	switch r.Outcome {
+	case previous.Outcome:
+		r.Since = previous.Since
+	case previous.throttledSeries.outcome:
+		r.Since = previous.throttledSeries.since
+	default:
+		r.Since = r.At
+	}
+
+	if r.Code == wire.CodeTooManyRequests && previous.Outcome != wire.Accepted {
+		r.throttledSeries = cmp.Or(previous.throttledSeries, series{outcome: previous.Outcome, since: previous.Since})
+	}
 }
 
 // lastSend returns the result of the latest SendMessage call, or nil.

@@ -83,10 +83,21 @@ func (dec jobDecision) planPoll(heldUpdate *CallResult, wait Wait) Step {
 	}
 
 	if !dec.Now.Before(dec.NextPoll) {
-		return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID, Until: dec.nextDeadline()}
+		return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID, Until: dec.pollDeadline()}
 	}
 
 	return dec.planPollHealth(dec.waitForPoll(heldUpdate, wait))
+}
+
+// pollDeadline returns when a waiting poll gives way to a more urgent call, or the zero time if it doesn't. Polls take
+// turns with cancel requests that keep getting errors. At a low rate limit, the next request would otherwise always be
+// due first, and only a poll can end the job.
+func (dec jobDecision) pollDeadline() time.Time {
+	cancel := dec.lastCancel()
+	if cancel != nil && cancel.IsErrorResponse() && !cancel.fromEarlierReconcile {
+		return time.Time{}
+	}
+	return dec.nextDeadline()
 }
 
 // waitForPoll shortens a wait so that it ends at the next regular poll, or at an earlier timeout that needs a fresh

@@ -105,6 +105,24 @@ var removedRules = map[string]defects.Defect{
 		Function:  "requireContextListingDue",
 		Statement: "return nil",
 	},
+	"each job of a batch is canceled at an undeclared limit": {
+		Name:      "a cancellation skips no job",
+		File:      "../../internal/outbox/task_cancel.go",
+		Function:  "planCancel",
+		Statement: `if dec.Delegation.Name == "pay-03" { return nil }`,
+	},
+	"a question times out although its cancellation keeps failing at an undeclared limit": {
+		Name:      "polls take turns with failing cancel requests",
+		File:      "../../internal/outbox/task.go",
+		Function:  "pollDeadline",
+		Statement: "return dec.nextDeadline()",
+	},
+	"a reply to a lost task doesn't use up an undeclared limit": {
+		Name:      "a 429 restarts no backoff",
+		File:      "../../internal/outbox/calls.go",
+		Function:  "continueSeries",
+		Statement: "previous.throttledSeries = series{}",
+	},
 	"deletion stops the task of a blocking send": {
 		Name:      "a send is supervised",
 		File:      "../../controllers/delegation/supervisor.go",

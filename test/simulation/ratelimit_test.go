@@ -139,6 +139,20 @@ var rateLimitScenarios = map[string]func(*world){
 	"a reply gets through an undeclared limit of six requests a minute": repliesAt(evenly(6), 0),
 	"a reply gets through an undeclared limit beside other jobs' polls": repliesAt(evenly(60), 20),
 	"a reply gets through an undeclared token bucket that polls drain":  repliesAt(rateLimit{perMinute: 30, burst: 30}, 40),
+	"a reply to a lost task doesn't use up an undeclared limit": func(w *world) {
+		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
+		a.awaitQuestion()
+		a.forgetTasks()
+		w.answerQuestionOf("pay")
+		w.mustAwait(books, firstReply, v1alpha1.ReasonWaitingForDelegation)
+
+		a.setLimit(evenly(30))
+		time.Sleep(20 * time.Second) // the backoffs grow
+
+		requests := a.countRequestsDuring(30 * time.Second)
+		w.expect(requests <= 10, "the agent got %d requests; want far fewer than the 15 that it allows", requests)
+		w.expectEnd(books, "pay", 3*time.Minute, v1alpha1.PhaseFailed)
+	},
 	"a job that checks its context gets through an undeclared limit": func(w *world) {
 		a := w.setUp(traits{rateLimit: evenly(60)})
 
@@ -169,6 +183,25 @@ var rateLimitScenarios = map[string]func(*world){
 		w.run("kubectl delegation cancel -n books pay")
 
 		w.expectEnd(books, "pay", 3*time.Minute, v1alpha1.PhaseCanceled)
+	},
+	"each job of a batch is canceled at an undeclared limit": func(w *world) {
+		a := w.setUp(traits{})
+		a.submitBatch(books, 5, script{Name: "pay", Work: 10 * time.Minute})
+		w.mustAwait(books, "pay-04", v1alpha1.ReasonWorking)
+		a.setLimit(evenly(60))
+
+		w.run("kubectl delegation cancel -n books -l batch=pay")
+
+		// The oracle checks that the agent is asked to cancel each task.
+	},
+	"a question times out although its cancellation keeps failing at an undeclared limit": func(w *world) {
+		a := w.setUp(traits{cantCancel: true})
+		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1}, withInputTimeout(time.Minute))
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+
+		a.setLimit(evenly(3))
+
+		w.expectEnd(books, "pay", 15*time.Minute, v1alpha1.PhaseFailed)
 	},
 	"a deletion cancels its task at an undeclared limit": func(w *world) {
 		a := w.setUp(traits{rateLimit: evenly(60)})
