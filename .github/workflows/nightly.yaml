@@ -66,6 +66,9 @@ jobs:
         echo "AGENT_PYTHON=$PWD/bin/agent-python/bin/python" >> "$GITHUB_ENV"
     - if: startsWith(matrix.target, 'test-kubernetes')
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends jq tinyproxy-bin
+    # The date with six zeros leaves room for a night's seeds, so that no seed is played twice.
+    - if: matrix.target == 'test-simulation'
+      run: echo "SIMULATION_SEED=$(date -u +%Y%m%d)000000" | tee -a "$GITHUB_ENV"
     - run: make ${{ matrix.target }}
     # go test writes an input that breaks a fuzz target into the package.
     - if: failure() && matrix.target == 'fuzz'
