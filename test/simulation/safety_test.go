@@ -195,10 +195,11 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 }
 
 // isReplayWithoutPlace reports whether a replay has started a task after its job had given up its place, because it was
-// suspended or needed a user. Replays bypass the queue.
+// suspended, needed a user, or was deleted and applied again. Replays bypass the queue.
 func (h *history) isReplayWithoutPlace(t *task) bool {
 	pause := h.senderOf(t).findFirst(func(d *v1alpha1.Delegation) bool {
-		return d.Status.Delivery.State == v1alpha1.DeliveryInDoubt && (d.Spec.Suspend || needsAttention(d))
+		isPaused := d.Status.Delivery.State == v1alpha1.DeliveryInDoubt && (d.Spec.Suspend || needsAttention(d))
+		return isPaused || hasInheritedAttempt(d)
 	})
 	return t.agent.deduplicates && pause != nil && pause.at.Before(t.began())
 }
