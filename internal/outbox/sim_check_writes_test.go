@@ -159,7 +159,7 @@ func (s *sim) checkRequestedRetry(id int, d *v1alpha1.Delegation, retry record.R
 	facts := s.facts[id]
 	isFurtherRetry := int(retry.Number) > len(facts.retries)
 	if isFurtherRetry && slices.Contains(facts.grantedRequests, request.Number) {
-		s.violate(simPromiseRetries, "request %d of %s is carried out twice", request.Number, d.Name)
+		s.violate(simPromiseOneRetry, "request %d of %s is carried out twice", request.Number, d.Name)
 		return
 	}
 	facts.grantedRequests = append(facts.grantedRequests, request.Number)

@@ -31,8 +31,8 @@ var simWaivers = []struct {
 	{
 		exception:   "a user has removed a journal",
 		hasHappened: simAnyDelegation(func(f *simFacts) bool { return f.lostJournal }),
-		ends: simAllBut(simPromiseOneTask, simPromiseOneInDoubt, simPromiseNewID, simPromiseOwnResult,
-			simPromiseOneReply, simPromiseQuestion, simPromiseStopped, simPromiseNoLoop),
+		ends: simAllBut(simPromiseOneTask, simPromiseOneInDoubt, simPromiseNewID, simPromiseRetries, simPromiseJournalFirst, simPromiseSwap,
+			simPromiseOwnResult, simPromiseSucceeded, simPromiseOneReply, simPromiseQuestion, simPromiseStopped, simPromiseNoLoop),
 	},
 	{
 		exception:   "a Delegation was restored or applied again",

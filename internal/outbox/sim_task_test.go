@@ -32,7 +32,7 @@ type simTask struct {
 	// listedAt is from when on ListTasks shows it.
 	listedAt time.Duration
 	gone     bool
-	// writtenOff is true if a job that may run twice has begun a retry after the task was gone.
+	// writtenOff is true if a job that may run twice has replaced the task with a retry.
 	writtenOff bool
 
 	// states are those that it has had, and script those that are still to come.
