@@ -46,7 +46,15 @@ func (dec jobDecision) requireNoOutage() Step {
 		return nil
 	}
 
-	return dec.planFailedLookup(call)
+	step := dec.planFailedLookup(call)
+
+	// A 429 is no outage, so requireRecentResponse repeats that ping, once the message can follow it. The pings of queued
+	// jobs could otherwise use up the rate limit whenever the admitted job needs it.
+	_, isDue := step.(Call)
+	if isDue && result.Code == wire.CodeTooManyRequests {
+		return nil
+	}
+	return step
 }
 
 func (dec jobDecision) pingCall() Call {

@@ -100,6 +100,18 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 			wantReason:  v1alpha1.ReasonAgentBusy,
 			wantMessage: []string{"requestsPerMinute"},
 		},
+		"doesn't repeat a throttled ping while the job is queued": {
+			given: func(w *world) {
+				needPing(w)
+				w.RecordAttempt(1, wire.NotSent)
+				w.AddCall(wire.Ping, wire.Result{Outcome: wire.NotSent, Code: wire.CodeTooManyRequests})
+				w.EndReconcile()
+				w.SetClock(time.Minute)
+				w.Admission = QueuedForTask
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonQueued,
+		},
 		"holds a resend back while the agent is down": {
 			given: func(w *world) {
 				needPing(w)
