@@ -231,7 +231,8 @@ func (s *sim) checkNoRetryMissed(d *v1alpha1.Delegation, task *simTask) {
 	wasFoundAfterRestore := facts.restored && !backupHasTask && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup
 
 	retry := s.retryAfter(task)
-	if wasFoundAfterRestore && retry != nil {
+	followsTask := retry != nil && retry.at > task.states[0].at
+	if wasFoundAfterRestore && followsTask {
 		s.violateUnless(s.excuseForMissedTask(facts, retry), simPromiseFound,
 			"%s ends with task %s, and the agent has its retry %s", d.Name, task.id, retry.message.id)
 	}

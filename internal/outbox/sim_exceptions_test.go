@@ -42,7 +42,7 @@ var simWaivers = []struct {
 	{
 		exception:   "a user has forced a retry",
 		hasHappened: simAnyDelegation((*simFacts).wasForced),
-		ends:        simOnly(simPromiseOneBody, simPromiseTruth, simPromiseFinalizer, simPromiseFound),
+		ends:        simOnly(simPromiseOneBody, simPromiseTruth, simPromiseFinalizer, simPromiseFound, simPromiseRealDoubt),
 	},
 	{
 		exception:   "the RemoteAgent has named another endpoint",
