@@ -89,9 +89,9 @@ func (dec jobDecision) planPoll(heldUpdate *CallResult, wait Wait) Step {
 	return dec.planPollHealth(dec.waitForPoll(heldUpdate, wait))
 }
 
-// pollDeadline returns when a waiting poll gives way to a more urgent call, or the zero time if it doesn't. Polls take
-// turns with cancel requests that keep getting errors. At a low rate limit, the next request would otherwise always be
-// due first, and only a poll can end the job.
+// pollDeadline returns when a waiting poll gives way to a more urgent call, or the zero time if it doesn't. Polls
+// alternate with cancel requests that keep getting errors. At a low rate limit, the next request would otherwise
+// always be due first, and only a poll can end the job.
 func (dec jobDecision) pollDeadline() time.Time {
 	cancel := dec.lastCancel()
 	if cancel != nil && cancel.IsErrorResponse() && !cancel.fromEarlierReconcile {

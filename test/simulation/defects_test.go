@@ -112,7 +112,7 @@ var removedRules = map[string]defects.Defect{
 		Statement: `if dec.Delegation.Name == "pay-03" { return nil }`,
 	},
 	"a question times out although its cancellation keeps failing at an undeclared limit": {
-		Name:      "polls take turns with failing cancel requests",
+		Name:      "polls alternate with failing cancel requests",
 		File:      "../../internal/outbox/task.go",
 		Function:  "pollDeadline",
 		Statement: "return dec.nextDeadline()",
