@@ -50,7 +50,11 @@ func (r *Reconciler) updateDelegation(ctx context.Context, rc *reconciliation, u
 	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
 		rc.state.lastTaskUpdate = r.Clock.Now()
 	}
-	if update.WritesOutcome || d.Status.Phase.Finished() {
+
+	// A reply that wasn't accepted polls the task itself before its next attempt. At a rate limit, a poll by its job
+	// could take the request that this attempt needs.
+	mayHaveArrived := update.WritesOutcome && d.Status.Delivery.State != v1alpha1.DeliveryNotAccepted
+	if mayHaveArrived || d.Status.Phase.Finished() {
 		r.pollJobOfReply(rc)
 	}
 

@@ -139,6 +139,18 @@ var rateLimitScenarios = map[string]func(*world){
 	"a reply gets through an undeclared limit of six requests a minute": repliesAt(evenly(6), 0),
 	"a reply gets through an undeclared limit beside other jobs' polls": repliesAt(evenly(60), 20),
 	"a reply gets through an undeclared token bucket that polls drain":  repliesAt(rateLimit{perMinute: 30, burst: 30}, 40),
+	"a reply that gets a 429 causes no poll by its job": func(w *world) {
+		a := w.setUp(traits{})
+		a.awaitQuestion()
+		time.Sleep(3 * time.Minute) // the job's polls slow down to one a minute
+		a.refuseMessages(http.StatusTooManyRequests, time.Minute)
+
+		w.answerQuestionOf("pay")
+
+		requests := a.countRequestsDuring(50 * time.Second)
+		attempts := int(w.get(books, firstReply).Status.Attempts)
+		w.expect(requests <= 2*attempts+2, "%d attempts took %d requests; want two each, and a regular poll or two", attempts, requests)
+	},
 	"a reply to a lost task doesn't use up an undeclared limit": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
 		a.awaitQuestion()
