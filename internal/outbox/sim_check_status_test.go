@@ -114,7 +114,7 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	case isUnsent || phase == v1alpha1.PhaseUndelivered:
 		s.checkNotAccepted(facts, d, "the phase is "+string(phase))
 	case meta.IsStatusConditionTrue(d.Status.Conditions, v1alpha1.ConditionDelivered):
-		if task == nil && d.Spec.Resolution == nil && s.firstAcceptance(d.Status.Delivery.MessageID) == nil {
+		if task == nil && d.Spec.Resolution == nil && len(s.acceptancesFor(d)) == 0 {
 			s.violate(simPromiseTruth, "Delivered of %s is True, and the agent accepted nothing", d.Name)
 		}
 	}
@@ -123,15 +123,19 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 // mayBind reports whether a task belongs to a Delegation: a job's message has created it, and a reply is in its history, unless a user
 // has resolved the reply.
 func (s *sim) mayBind(d *v1alpha1.Delegation, task *simTask) bool {
-	delivery := &d.Status.Delivery
-	if simIsReply(d) && delivery.Resolution != nil {
+	if simIsReply(d) && d.Status.Delivery.Resolution != nil {
 		return true
 	}
 
-	return slices.ContainsFunc(task.agent.accepted, func(acceptance *simAcceptance) bool {
+	return slices.ContainsFunc(s.acceptancesFor(d), func(acceptance *simAcceptance) bool { return acceptance.task == task })
+}
+
+// acceptancesFor returns the part of the ledger that has a Delegation's message.
+func (s *sim) acceptancesFor(d *v1alpha1.Delegation) []*simAcceptance {
+	return slices.DeleteFunc(s.ledger(), func(acceptance *simAcceptance) bool {
 		// Until an attempt writes spec.messageId, the id follows the UID, which a restore changes.
 		isOfSameManifest := d.Spec.MessageID == "" && acceptance.message.sentBy.id == s.server.idOf(d.UID)
-		return acceptance.task == task && (acceptance.message.id == delivery.MessageID || isOfSameManifest)
+		return acceptance.message.id != d.Status.Delivery.MessageID && !isOfSameManifest
 	})
 }
 
