@@ -218,7 +218,7 @@ func (h *history) checkReadyHasEvidence(a *agent, previous, v *version) {
 }
 
 // checkProblemsShow checks that an agent isn't Ready if its latest calls have all failed. A send that the operator
-// has ended itself says nothing about the agent, and neither does a read of the card.
+// has ended itself says nothing about the agent, and neither does a read of the card, or a call under an earlier spec.
 func (h *history) checkProblemsShow(a *agent) {
 	contacts := slices.DeleteFunc(a.contactsDuring(h.start, h.end), func(c contact) bool {
 		return c.call.isForCard() || (c.call.isMessage() && c.lost == callerHungUp)
@@ -232,11 +232,18 @@ func (h *history) checkProblemsShow(a *agent) {
 		}
 
 		recovers := slices.ContainsFunc(a.contactsDuring(from, due), func(c contact) bool { return !c.showsProblem() })
-		if !recovers && isAgentReady(h.findVersion(a.key, due)) {
+		if !recovers && isAgentReady(h.findVersion(a.key, due)) && h.hasSameSpec(a.key, from, due) {
 			h.violate(promiseReady, "%s is Ready at %s, although all calls since %s have failed", a.key, h.when(due), h.when(from))
 			return
 		}
 	}
+}
+
+// hasSameSpec reports whether an object has one generation at two times.
+func (h *history) hasSameSpec(key objectKey, first, second time.Time) bool {
+	before := h.findVersion(key, first)
+	after := h.findVersion(key, second)
+	return before != nil && after != nil && before.object.GetGeneration() == after.object.GetGeneration()
 }
 
 // checkRecoveryShows checks that an agent whose calls no longer fail is Ready at the end, even without further jobs.
