@@ -18,7 +18,7 @@ import (
 )
 
 // This file is the reconcile loop and its writes. Each function continues in a later event, so the parameter steps counts how many
-// steps the reconcile has taken so far.
+// steps the reconcile has taken since it began, or since it began a retry.
 
 // simMaxSteps is far below the limit of the controller, so that a loop shows early.
 const simMaxSteps = 20
@@ -363,7 +363,7 @@ func (r *simReplica) beginRetry(scope *simScope, step BeginRetry, steps int) {
 	r.request(scope, write, func(written *v1alpha1.Delegation) {
 		scope.delegation = written
 		r.memory(scope.id).forgetEarlierRetry(written)
-		r.takeStep(scope, steps+1)
+		r.takeStep(scope, 0) // a user may keep requesting retries, and simPromiseRetries bounds their number
 	})
 }
 
