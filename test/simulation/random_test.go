@@ -6,7 +6,6 @@ package simulation
 import (
 	"flag"
 	"net/http"
-	"slices"
 	"testing"
 	"time"
 
@@ -252,7 +251,7 @@ func (w *world) planStorm(d dice, agents []*agent) {
 	}
 
 	if hasRival {
-		w.startRival(agents)
+		w.startRival()
 	}
 	w.users.Go(func() {
 		for range d.IntN(3) {
@@ -266,17 +265,15 @@ func (w *world) planStorm(d dice, agents []*agent) {
 	})
 }
 
-// startRival starts a second manager without leader election. At a rate limit, that is a fault which has to end: the
-// manager whose read is refused keeps postponing the attempt that the other has just prepared.
-func (w *world) startRival(agents []*agent) {
+// startRival starts a second manager without leader election. That is a fault which has to end. Managers that see an
+// agent differently keep overwriting each other's status, and at a rate limit, the one whose read is refused keeps
+// postponing the attempt that the other has just prepared.
+func (w *world) startRival() {
 	const rivalryTime = stormTime + recoversWithin
-	isLimited := slices.ContainsFunc(agents, func(a *agent) bool { return a.rateLimit.perMinute > 0 })
 
 	rival := w.startManager()
-	if isLimited {
-		w.disturbFor(rivalryTime)
-		w.after(rivalryTime, rival.terminate)
-	}
+	w.disturbFor(rivalryTime)
+	w.after(rivalryTime, rival.terminate)
 }
 
 func (w *world) planOutage(d dice, a *agent) {
