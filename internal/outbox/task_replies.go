@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -98,10 +99,10 @@ func (dec jobDecision) replyDeadline() time.Time {
 	}
 
 	if replier.InDoubt {
-		// A replay may still bring the response. Count from the first attempt, so that endless replays can't block the
-		// job.
+		// A replay may still bring the response. Count from the first attempt that may have arrived, so that endless
+		// replays can't block the job.
 		attemptTimeout := attempt.Deadline.Sub(attempt.Started)
-		return attempt.First.Add(attemptTimeout)
+		return cmp.Or(attempt.Contract.Since, attempt.First).Add(attemptTimeout)
 	}
 	return time.Time{}
 }

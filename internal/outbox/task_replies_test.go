@@ -106,6 +106,20 @@ func TestJobWaitsForTheResponseToAReply(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,
 		},
+		"an attempt that didn't reach the agent doesn't shorten the wait for the next one": {
+			given: func(w *world) {
+				reply := askAndGetClaimed(w)
+				attemptReplayableReply(reply, wire.NotSent)
+				reply.SetClock(20 * time.Second)
+				attemptReplayableReply(reply, wire.Ambiguous)
+
+				w.SetClock(timeout)
+				w.Poll(taskIn(v1alpha1.TaskStateCompleted))
+			},
+			wantWrites: new(0),
+			wantPhase:  v1alpha1.PhaseInputRequired,
+			wantReason: v1alpha1.ReasonInputRequired,
+		},
 		"the job finishes if the reply has only claimed the question": {
 			given: func(w *world) {
 				askAndGetClaimed(w)
