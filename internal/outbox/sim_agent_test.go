@@ -63,9 +63,9 @@ func (a *simAcceptance) isListed() bool {
 	return a.task.isListedYet() && a.agent.sim.elapsed < a.at+a.agent.plan.lookupRetention
 }
 
-// isOvertaken reports whether the task has continued while a reply was on its way. A2A has no conditional send.
+// isOvertaken reports whether the task has continued since a reply checked its question. A2A has no conditional send.
 func (a *simAcceptance) isOvertaken() bool {
-	return simStart.Add(a.task.current().at).After(a.message.sentBy.Started)
+	return simStart.Add(a.task.current().at).After(a.message.sentBy.checkedAt)
 }
 
 // simSendFault is what goes wrong with a message.

@@ -23,6 +23,8 @@ type simAttempt struct {
 	job     *v1alpha1.Delegation
 	call    Call
 	message simMessage
+	// checkedAt is the start of the poll that preceded a reply, or else of the attempt.
+	checkedAt time.Time
 
 	replica     *simReplica
 	incarnation int
@@ -138,6 +140,11 @@ func (r *simReplica) send(scope *simScope, call Call, done func(*CallResult)) {
 	memory.sentBody = scope.body
 
 	attempt := r.newAttempt(scope, call, done)
+	attempt.checkedAt = attempt.Started
+	if poll := memory.calls[CallKey{wire.GetTask, call.Envelope.TaskID}]; poll != nil {
+		attempt.checkedAt = poll.Started
+	}
+
 	write := r.newJournalWrite(scope, attempt)
 	attempt.journal = write.desired.Annotations[v1alpha1.JournalAnnotation]
 	s.facts[scope.id].attempts = append(s.facts[scope.id].attempts, attempt)
