@@ -241,10 +241,21 @@ func (h *history) isActiveTask(t *task, at time.Time) bool {
 	if noticed != nil && isPresumedDead(noticed, at) {
 		return false
 	}
+	if mayQueueForResend(owner.at(at)) {
+		return false
+	}
 
 	allowsAllNamespaces := h.findVersion(t.agent.key, at).field("spec.allowedNamespaces.from").Str == "All"
 	isInFirstStep := t.stepAt(at) == t.steps[0] // a reply may resume a task beyond the limit
 	return allowsAllNamespaces && isInFirstStep
+}
+
+// mayQueueForResend reports whether a job in doubt may have given up its place, to queue for a resend of its message.
+// The status shows that only later.
+func mayQueueForResend(d *v1alpha1.Delegation) bool {
+	delivery := &d.Status.Delivery
+	isInDoubt := delivery.State == v1alpha1.DeliveryInDoubt && delivery.WaitsFor != v1alpha1.WaitsForResponse
+	return isInDoubt && (mayRunTwice(d) || d.Spec.Resolution != nil)
 }
 
 // isPresumedDead reports whether a job has been in doubt for more than a minute since its call ended.
