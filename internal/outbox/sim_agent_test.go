@@ -63,9 +63,11 @@ func (a *simAcceptance) isListed() bool {
 	return a.task.isListedYet() && a.agent.sim.elapsed < a.at+a.agent.plan.lookupRetention
 }
 
-// isOvertaken reports whether the task has continued since a reply checked its question. A2A has no conditional send.
+// isOvertaken reports whether the task has continued since the state that a reply's check may have seen. A2A has no
+// conditional send.
 func (a *simAcceptance) isOvertaken() bool {
-	return simStart.Add(a.task.current().at).After(a.message.sentBy.checkedAt)
+	visibleAt := simStart.Add(a.task.current().at + a.agent.plan.lag)
+	return visibleAt.After(a.message.sentBy.checkedAt)
 }
 
 // simSendFault is what goes wrong with a message.

@@ -111,11 +111,6 @@ func (s *sim) checkSend(attempt *simAttempt) {
 	s.checkRetryCount(attempt)
 	s.checkNewID(attempt, d)
 	s.checkIDIsUsable(attempt, d)
-
-	task := attempt.agent.task(attempt.message.taskID)
-	if task != nil && s.facts[attempt.id].readQuestion.Repeated {
-		task.miscounted = true
-	}
 }
 
 func (s *sim) checkJournaled(attempt *simAttempt, d *v1alpha1.Delegation) {

@@ -149,6 +149,11 @@ func (r *simReplica) send(scope *simScope, call Call, done func(*CallResult)) {
 	attempt.journal = write.desired.Annotations[v1alpha1.JournalAnnotation]
 	s.facts[scope.id].attempts = append(s.facts[scope.id].attempts, attempt)
 
+	task := attempt.agent.task(attempt.message.taskID)
+	if task != nil && s.facts[scope.id].readQuestion.Repeated {
+		task.miscounted = true
+	}
+
 	if s.hooks.beforeSend != nil {
 		s.hooks.beforeSend(attempt)
 	}

@@ -51,7 +51,7 @@ type simTask struct {
 	questionNumber int
 	questionText   string
 	replies        []simReply
-	// miscounted is true if a reply was sent to a repeated question, which the task may only have seemed to ask.
+	// miscounted is true if a reply was attempted for a repeated question, which the task may only have seemed to ask.
 	miscounted bool
 	// lateReplies are the messageIds of replies to a repeated question that arrived after the task had continued.
 	lateReplies []string
