@@ -102,7 +102,8 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	facts := s.facts[id]
 	task := s.taskOf(d)
 	if task != nil && !s.mayBind(d, task) {
-		s.violate(simPromiseOwnResult, "%s has task %s, which doesn't have message %s", d.Name, task.id, d.Status.Delivery.MessageID)
+		s.violateUnless(s.excuseForTaskInContext(d, task), simPromiseOwnResult,
+			"%s has task %s, which doesn't have message %s", d.Name, task.id, d.Status.Delivery.MessageID)
 	}
 
 	phase := d.Status.Phase

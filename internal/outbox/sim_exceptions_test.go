@@ -172,10 +172,8 @@ func (s *sim) excuseForForeignTask(write *simWrite, d *v1alpha1.Delegation, task
 	plan := &s.plan.agent
 	wasSent := d.Status.Attempts > 0
 
-	// The only task in a job's context is its own, unless a user has forced another message into it, and the record of that is lost.
 	if !plan.showsHistory && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup {
-		sender := s.facts[task.firstMessage.sentBy.id]
-		return simExceptIf(sender.wasForced() && sender.restored && len(sender.retries) == 0, simExceptIncomparable)
+		return s.excuseForTaskInContext(d, task)
 	}
 
 	// Without a promise to deduplicate, the operator doesn't ask for the history of a task that its lookup has missed.
@@ -189,6 +187,21 @@ func (s *sim) excuseForForeignTask(write *simWrite, d *v1alpha1.Delegation, task
 	lacksDigests := plan.dropsMetadata && needsDigests
 
 	return simExceptIf(!plan.showsHistory || missedHistory || lacksDigests, simExceptIncomparable)
+}
+
+// excuseForTaskInContext returns why the only task in a job's context may not be its own: a user has sent another message there, by force
+// or with another job, and a restore has lost the record of that.
+func (s *sim) excuseForTaskInContext(d *v1alpha1.Delegation, task *simTask) simException {
+	attempt := task.firstMessage.sentBy
+	sender := s.facts[attempt.id]
+	isFoundByContext := !s.plan.agent.showsHistory && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup
+	if !isFoundByContext || !sender.restored {
+		return ""
+	}
+
+	lostForcedRetry := sender.wasForced() && len(sender.retries) == 0
+	lostOtherJob := sender != s.factsOf(d) && !slices.Contains(sender.attempts, attempt)
+	return simExceptIf(lostForcedRetry || lostOtherJob, simExceptIncomparable)
 }
 
 // excuseForReply returns why a reply may reach a question that has a reply, or that its author hasn't read.
