@@ -296,6 +296,10 @@ func hasInheritedAttempt(d *v1alpha1.Delegation) bool {
 	return journalField(d, "predecessor").Exists()
 }
 
+func hasEndInJournal(d *v1alpha1.Delegation) bool {
+	return journalField(d, "end").Exists()
+}
+
 // readAttempt returns the number of the attempt in the journal; zero if there is none.
 func readAttempt(d *v1alpha1.Delegation) int64 {
 	return journalField(d, "number").Int()

@@ -114,8 +114,10 @@ func (h *history) checkExpiry(j *job) {
 		return
 	}
 
+	// If a crash has kept a ConfigMap out of the status, only the job's deletion removes it.
 	hasConfigMap := h.findVersion(objectKey{configMaps, d.Namespace, d.Name + "-artifacts"}, h.end) != nil
-	hasResults := d.Status.StoredBytes > 0 || hasConfigMap
+	wasInStatus := j.findFirst(func(d *v1alpha1.Delegation) bool { return d.Status.StoredBytes > 0 }) != nil
+	hasResults := d.Status.StoredBytes > 0 || (hasConfigMap && wasInStatus)
 	if hasResults && d.Spec.Output.TTLSecondsAfterFinished != nil {
 		h.violate(promiseResults, "%s still has its results after their TTL", j)
 	}

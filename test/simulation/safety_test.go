@@ -113,9 +113,25 @@ func (h *history) checkUnknown(j *job) {
 		return
 	}
 
-	if !h.wasHarmed(d.Status.Delivery.MessageID, unknown.at) && !h.hasLostSender(j, unknown.at) {
+	hasFault := h.wasHarmed(d.Status.Delivery.MessageID, unknown.at) || h.hasLostSender(j, unknown.at)
+	if !hasFault && !h.followsOrphanedSend(j, unknown.at) {
 		h.violate(promiseHarmless, "%s is %s at %s", j, describe(d), h.when(unknown.at))
 	}
+}
+
+// followsOrphanedSend reports whether a deletion has just given up on a send to a job's agent. A draining manager ends
+// that send only when it sees that its job is gone, and until then the agent may refuse the next one.
+func (h *history) followsOrphanedSend(j *job, at time.Time) bool {
+	return slices.ContainsFunc(h.jobs, func(other *job) bool {
+		isJustGone := other.at(h.noticedBy(at)) != nil && other.at(at) == nil
+		if !isJustGone || other.agentKey() != j.agentKey() || other.last().Status.TaskID != "" {
+			return false
+		}
+
+		return slices.ContainsFunc(other.listAttempts(), func(attempt *version) bool {
+			return !h.lifetimes[attempt.by.name].terminated.IsZero()
+		})
+	})
 }
 
 // hasLostSender reports whether a manager that had made one of a job's attempts crashed before a time.
