@@ -265,7 +265,7 @@ func (r *simReplica) write(scope *simScope, step Step, steps int) {
 	case UpdateJob:
 		r.writeJobStatus(scope, step, steps)
 	case BeginRetry:
-		r.beginRetry(scope, step, steps)
+		r.beginRetry(scope, step)
 	case ResumeFromReceipt:
 		r.resumeFromReceipt(scope, step, steps)
 	case RemoveFinalizer:
@@ -353,7 +353,7 @@ func (r *simReplica) writeJobStatus(scope *simScope, step UpdateJob, steps int) 
 	})
 }
 
-func (r *simReplica) beginRetry(scope *simScope, step BeginRetry, steps int) {
+func (r *simReplica) beginRetry(scope *simScope, step BeginRetry) {
 	desired := scope.delegation.DeepCopy()
 	r.sim.setJournal(desired, step.Journal)
 
