@@ -140,11 +140,6 @@ func (r *simReplica) send(scope *simScope, call Call, done func(*CallResult)) {
 	memory.sentBody = scope.body
 
 	attempt := r.newAttempt(scope, call, done)
-	attempt.checkedAt = attempt.Started
-	if poll := memory.calls[CallKey{wire.GetTask, call.Envelope.TaskID}]; poll != nil {
-		attempt.checkedAt = poll.Started
-	}
-
 	write := r.newJournalWrite(scope, attempt)
 	attempt.journal = write.desired.Annotations[v1alpha1.JournalAnnotation]
 	s.facts[scope.id].attempts = append(s.facts[scope.id].attempts, attempt)
@@ -198,6 +193,11 @@ func (r *simReplica) newAttempt(scope *simScope, call Call, done func(*CallResul
 	}
 	attempt.Started = s.now().UTC()
 	attempt.Deadline = attempt.Started.Add(call.Timeout)
+
+	attempt.checkedAt = attempt.Started
+	if poll := r.memory(scope.id).calls[CallKey{wire.GetTask, call.Envelope.TaskID}]; poll != nil {
+		attempt.checkedAt = poll.Started
+	}
 
 	attempt.message = simMessage{
 		id:          call.Envelope.MessageID,
