@@ -121,9 +121,10 @@ func (h *history) isOnRecord(t *task, j *job, v *version) bool {
 		return readAttempt(d) > 0
 	}
 
-	// A job waits for the receipt of a holder that is being deleted, unless it is canceled. Of any other, it is a copy.
 	// A crash may come between the end in the journal and that in the status.
 	decided := cmp.Or(j.findFirst(hasEndInJournal), v)
+
+	// A job waits for the receipt of a holder that is being deleted, unless it is canceled. Of any other, it is a copy.
 	for _, other := range h.listJobsWithID(t.messageID) {
 		holder := other.at(h.noticedBy(decided.at))
 		if other != j && holder != nil && d.Status.Reason() == v1alpha1.ReasonMessageIDInUse {

@@ -122,6 +122,11 @@ func (h *history) checkUnknown(j *job) {
 // followsOrphanedSend reports whether a deletion has just given up on a send to a job's agent. A draining manager ends
 // that send only when it sees that its job is gone, and until then the agent may refuse the next one.
 func (h *history) followsOrphanedSend(j *job, at time.Time) bool {
+	refusesOverload := slices.ContainsFunc(h.agents, func(a *agent) bool { return a.key == j.agentKey() && a.concurrency > 0 })
+	if !refusesOverload {
+		return false
+	}
+
 	return slices.ContainsFunc(h.jobs, func(other *job) bool {
 		isJustGone := other.at(h.noticedBy(at)) != nil && other.at(at) == nil
 		if !isJustGone || other.agentKey() != j.agentKey() || other.last().Status.TaskID != "" {
