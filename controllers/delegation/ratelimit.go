@@ -4,8 +4,10 @@
 package delegation
 
 import (
+	"context"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
@@ -56,6 +58,24 @@ func (rc *reconciliation) waitOutPause(pauseEnd, until time.Time) error {
 	}
 
 	return &queuedError{until: until}
+}
+
+// dropNeedlessGap removes the gap of a throttled reply if two polls in a row pass. The 429 is then about a quota that
+// only messages use, and a gap would just age the check of the question. One poll may pass because it came late enough.
+func (rc *reconciliation) dropNeedlessGap(ctx context.Context, agent *agentclient.Client, taskID string) {
+	ctx, stop := rc.yieldToSuccessor(ctx)
+	defer stop()
+
+	caller := rc.rateLimit()
+	gap := caller.Gap
+	caller.ResetGap()
+
+	for range 2 {
+		if agent.GetTask(ctx, taskID).Outcome != wire.Accepted {
+			caller.Gap = gap
+			return
+		}
+	}
 }
 
 // extendDeletionTimeout gives a deletion back the time by which the rate limit has delayed its first cancel request.

@@ -123,6 +123,18 @@ var removedRules = map[string]defects.Defect{
 		Function:  "continueSeries",
 		Statement: "previous.throttledSeries = series{}",
 	},
+	"a reply that gets a 429 causes no poll by its job": {
+		Name:      "a reply that wasn't accepted triggers no poll",
+		File:      "../../controllers/delegation/writes.go",
+		Function:  "updateDelegation",
+		Statement: "defer r.pollJobOfReply(rc)",
+	},
+	"a quota on messages doesn't age the check of a reply's question": {
+		Name:      "a reply leaves a gap only if polls are throttled too",
+		File:      "../../controllers/delegation/ratelimit.go",
+		Function:  "dropNeedlessGap",
+		Statement: "return",
+	},
 	"deletion stops the task of a blocking send": {
 		Name:      "a send is supervised",
 		File:      "../../controllers/delegation/supervisor.go",

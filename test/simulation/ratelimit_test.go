@@ -149,7 +149,18 @@ var rateLimitScenarios = map[string]func(*world){
 
 		requests := a.countRequestsDuring(50 * time.Second)
 		attempts := int(w.get(books, firstReply).Status.Attempts)
-		w.expect(requests <= 2*attempts+2, "%d attempts took %d requests; want two each, and a regular poll or two", attempts, requests)
+		w.expect(requests <= 4*attempts+2, "%d attempts took %d requests; want four each, and a regular poll or two", attempts, requests)
+	},
+	"a quota on messages doesn't age the check of a reply's question": func(w *world) {
+		a := w.setUp(traits{})
+		a.awaitQuestion()
+		a.refuseMessages(http.StatusTooManyRequests, time.Minute)
+
+		w.answerQuestionOf("pay")
+
+		w.expectEnd(books, firstReply, 3*time.Minute, v1alpha1.PhaseCompleted)
+		age := a.findOldestCheckOfReply()
+		w.expect(age < time.Second, "a reply was sent %s after the previous poll; want no gap", age)
 	},
 	"a reply to a lost task doesn't use up an undeclared limit": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
@@ -295,4 +306,17 @@ func (a *agent) countRequestsDuring(duration time.Duration) int {
 	time.Sleep(duration)
 	after, _ := a.listRequests()
 	return len(after) - len(before)
+}
+
+// findOldestCheckOfReply returns the longest time between a reply and the request before it.
+func (a *agent) findOldestCheckOfReply() time.Duration {
+	requests, _ := a.listRequests()
+
+	var longest time.Duration
+	for i, r := range requests {
+		if r.isReply() {
+			longest = max(longest, r.at.Sub(requests[i-1].at))
+		}
+	}
+	return longest
 }
