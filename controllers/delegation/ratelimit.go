@@ -60,22 +60,28 @@ func (rc *reconciliation) waitOutPause(pauseEnd, until time.Time) error {
 	return &queuedError{until: until}
 }
 
-// dropNeedlessGap removes the gap of a throttled reply if two polls in a row pass. The 429 is then about a quota that
-// only messages use, and a gap would just age the check of the question. One poll may pass because it came late enough.
-func (rc *reconciliation) dropNeedlessGap(ctx context.Context, agent *agentclient.Client, taskID string) {
-	ctx, stop := rc.yieldToSuccessor(ctx)
-	defer stop()
-
-	caller := rc.rateLimit()
-	gap := caller.Gap
-	caller.ResetGap()
-
-	for range 2 {
-		if agent.GetTask(ctx, taskID).Outcome != wire.Accepted {
-			caller.Gap = gap
-			return
-		}
+// dropNeedlessGap removes the gap of a reply that has just got a 429, if two pings in a row get none. The quota is then
+// one of messages, and a gap would only age the check of the question. A single ping may pass because it came late.
+func (rc *reconciliation) dropNeedlessGap(ctx context.Context, response *outbox.CallResult) {
+	isThrottled := response != nil && response.Code == wire.CodeTooManyRequests
+	if !isThrottled || rc.delegation.Spec.Continues == nil || rc.agent.Client == nil {
+		return
 	}
+
+	rc.withSpareSlot(ctx, func(ctx context.Context) {
+		caller := rc.rateLimit()
+		agent := rc.agent.Client.With(agentclient.CallOptions{RateLimit: caller})
+
+		gap := caller.Gap
+		caller.ResetGap()
+
+		for range 2 {
+			if agent.Ping(ctx).Code == wire.CodeTooManyRequests {
+				caller.Gap = gap
+				return
+			}
+		}
+	})
 }
 
 // extendDeletionTimeout gives a deletion back the time by which the rate limit has delayed its first cancel request.

@@ -154,10 +154,6 @@ func (rc *reconciliation) verifyResponse(
 		response.Task = rc.taskIdentity().Check(agent.GetTask(ctx, envelope.TaskID)).Task
 	}
 
-	if response.Code == wire.CodeTooManyRequests && envelope.TaskID != "" {
-		rc.dropNeedlessGap(ctx, agent, envelope.TaskID)
-	}
-
 	if rc.needsDuplicateSearch(call, response) {
 		ctx, stop := rc.yieldToSuccessor(ctx)
 		defer stop()

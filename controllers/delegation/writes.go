@@ -45,7 +45,9 @@ func (r *Reconciler) updateDelegation(ctx context.Context, rc *reconciliation, u
 		r.observeUsage(d) // a task that a lookup has found counts against maxActiveTasks too
 	}
 	if update.WritesOutcome {
+		response := rc.state.unwrittenResponse()
 		rc.state.endSending()
+		rc.dropNeedlessGap(ctx, response)
 	}
 	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
 		rc.state.lastTaskUpdate = r.Clock.Now()

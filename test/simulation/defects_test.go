@@ -130,7 +130,7 @@ var removedRules = map[string]defects.Defect{
 		Statement: "defer r.pollJobOfReply(rc)",
 	},
 	"a quota on messages doesn't age the check of a reply's question": {
-		Name:      "a reply leaves a gap only if polls are throttled too",
+		Name:      "a reply drops its gap if only messages are throttled",
 		File:      "../../controllers/delegation/ratelimit.go",
 		Function:  "dropNeedlessGap",
 		Statement: "return",
