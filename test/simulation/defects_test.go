@@ -123,6 +123,12 @@ var removedRules = map[string]defects.Defect{
 		Function:  "continueSeries",
 		Statement: "previous.throttledSeries = series{}",
 	},
+	"a batch of replies gets through an undeclared limit per minute": {
+		Name:      "callers resume one after the other",
+		File:      "../../internal/flowcontrol/ratelimit/limiter.go",
+		Function:  "remainingPause",
+		Statement: `key = ""`,
+	},
 	"a reply that gets a 429 causes no poll by its job": {
 		Name:      "a reply that wasn't accepted triggers no poll",
 		File:      "../../controllers/delegation/writes.go",

@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"fmt"
 	"net/http"
 	"time"
 
@@ -135,10 +136,24 @@ var rateLimitScenarios = map[string]func(*world){
 		attempts := w.get(books, "pay").Status.Attempts
 		w.expect(attempts == 5, "it took %d attempts; want 5, with gaps of 0, 2, 4, 8 and 16 seconds", attempts)
 	},
-	"a reply gets through an undeclared limit of one request a second":  repliesAt(evenly(60), 0),
-	"a reply gets through an undeclared limit of six requests a minute": repliesAt(evenly(6), 0),
-	"a reply gets through an undeclared limit beside other jobs' polls": repliesAt(evenly(60), 20),
-	"a reply gets through an undeclared token bucket that polls drain":  repliesAt(rateLimit{perMinute: 30, burst: 30}, 40),
+	"a reply gets through an undeclared limit of one request a second":      repliesAt(evenly(60), 0),
+	"a reply gets through an undeclared limit of six requests a minute":     repliesAt(evenly(6), 0),
+	"a reply gets through an undeclared limit beside other jobs' polls":     repliesAt(evenly(60), 20),
+	"a reply gets through an undeclared token bucket that polls drain":      repliesAt(rateLimit{perMinute: 30, burst: 30}, 40),
+	"a reply gets through an undeclared limit per minute that polls use up": repliesAt(rateLimit{perMinute: 30}, 40),
+	"a batch of replies gets through an undeclared limit per minute": func(w *world) {
+		a := w.setUp(traits{})
+		a.submitBatch(books, 12, script{Name: "pay", Work: time.Second, Questions: 1})
+		time.Sleep(time.Minute) // all tasks ask
+		a.setLimit(rateLimit{perMinute: 12})
+
+		for i := range 12 {
+			w.answerQuestionOf(fmt.Sprintf("pay-%02d", i))
+		}
+
+		time.Sleep(15 * time.Minute) // the replies need 36 requests, and the polls take about half of the limit
+		a.expectOpenTasks(0)
+	},
 	"a reply that gets a 429 causes no poll by its job": func(w *world) {
 		a := w.setUp(traits{})
 		a.awaitQuestion()

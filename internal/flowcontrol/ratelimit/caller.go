@@ -125,8 +125,10 @@ func (c *Caller) Pause(retryAfter time.Duration) {
 	}
 }
 
-// RemainingPause returns how long the Caller's namespace should begin no call, or zero if it isn't paused. The Limiter
-// doesn't enforce that, so that a call in progress can finish and free its slot.
-func (c *Caller) RemainingPause() time.Duration {
-	return c.limiter.remainingPause(c.namespace)
+// RemainingPause returns how long the Caller should begin no call, or zero if its namespace isn't paused. name
+// identifies its Delegation, because a pause ends at a different time for each.
+//
+// The Limiter doesn't enforce a pause, so that a call in progress can finish and free its slot.
+func (c *Caller) RemainingPause(name string) time.Duration {
+	return c.limiter.remainingPause(c.namespace, name)
 }

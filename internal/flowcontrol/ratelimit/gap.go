@@ -25,11 +25,18 @@ func (c *Caller) RecordPassed() {
 }
 
 // RecordThrottled records that a request has exceeded the agent's rate limit. If an earlier request of the series has
-// passed, that one may be the cause, so the gap doubles.
+// passed, that one may be the cause, so the gap doubles. After the longest gap it starts over, because other callers
+// may be using up the limit in the meantime.
 func (c *Caller) RecordThrottled() {
-	if c != nil && !c.lastPassed.IsZero() {
-		c.Gap = min(max(2*c.Gap, minGap), maxGap)
+	if c == nil || c.lastPassed.IsZero() {
+		return
 	}
+
+	if c.Gap == maxGap {
+		c.Gap = 0
+		return
+	}
+	c.Gap = min(max(2*c.Gap, minGap), maxGap)
 }
 
 // ResetGap removes the gap, and forgets the requests that have passed.

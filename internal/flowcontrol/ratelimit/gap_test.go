@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-func TestGapDoublesUpToItsLimitAndCountsAgainstNoTimeout(t *testing.T) {
+func TestGapDoublesThenStartsOverAndCountsAgainstNoTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller := NewLimiter(12_000).NewCaller("books")
 		ctx, cancel := caller.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 
-		for _, seconds := range []int{2, 4, 8, 16, 30, 30} {
+		for _, seconds := range []int{2, 4, 8, 16, 30, 0, 2} {
 			passed := time.Now()
 			caller.RecordPassed()
 			caller.RecordThrottled()

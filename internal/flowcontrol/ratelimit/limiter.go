@@ -11,9 +11,11 @@
 package ratelimit
 
 import (
+	"fmt"
 	"sync"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
@@ -40,8 +42,15 @@ type Limiter struct {
 	burst int
 	// cooldown is how long a spent token takes to return.
 	cooldown time.Duration
-	// pausedUntil maps a namespace to the end of its pause.
-	pausedUntil map[string]time.Time
+	// pauses has the latest pause of each namespace.
+	pauses map[string]pause
+}
+
+// pause is the time after a 429 in which a namespace begins no call.
+type pause struct {
+	end time.Time
+	// length is that of the longest delay that has started or extended the pause.
+	length time.Duration
 }
 
 // token is the permit for one request.
@@ -52,7 +61,7 @@ type token struct {
 
 // NewLimiter returns a Limiter for the given number of requests per minute.
 func NewLimiter(perMinute int) *Limiter {
-	l := &Limiter{pausedUntil: map[string]time.Time{}}
+	l := &Limiter{pauses: map[string]pause{}}
 	l.SetLimit(perMinute)
 
 	// The previous leader may have just made a request, so one token starts in its cooldown.
@@ -147,23 +156,34 @@ func (l *Limiter) isExhausted() bool {
 }
 
 // pause starts or extends the pause of a namespace.
-func (l *Limiter) pause(namespace string, duration time.Duration) {
+func (l *Limiter) pause(namespace string, length time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if end := time.Now().Add(duration); end.After(l.pausedUntil[namespace]) {
-		l.pausedUntil[namespace] = end
+	now := time.Now()
+	next := pause{end: now.Add(length), length: length}
+	if current := l.pauses[namespace]; current.end.After(now) {
+		next.length = max(length, current.length)
+		if current.end.After(next.end) {
+			next.end = current.end
+		}
 	}
+
+	l.pauses[namespace] = next
 }
 
-func (l *Limiter) remainingPause(namespace string) time.Duration {
+// remainingPause lets the callers resume one after the other, within a fifth of the pause's length. If all began at
+// once, their reads would use up the agent's limit before any of them got to its message.
+func (l *Limiter) remainingPause(namespace, key string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	remaining := max(time.Until(l.pausedUntil[namespace]), 0)
-	if remaining == 0 {
-		delete(l.pausedUntil, namespace)
+	p := l.pauses[namespace]
+	if time.Since(p.end) >= p.length/5 {
+		delete(l.pauses, namespace)
+		return 0
 	}
 
-	return remaining
+	stagger := backoff.Jitter(p.length, fmt.Sprint(key, p.end.UnixNano())) - p.length*9/10
+	return max(time.Until(p.end.Add(stagger)), 0)
 }
