@@ -126,8 +126,8 @@ var removedRules = map[string]defects.Defect{
 	"a batch of replies gets through an undeclared limit per minute": {
 		Name:      "callers resume one after the other",
 		File:      "../../internal/flowcontrol/ratelimit/limiter.go",
-		Function:  "remainingPause",
-		Statement: `key = ""`,
+		Function:  "endFor",
+		Statement: "return p.end",
 	},
 	"a reply that gets a 429 causes no poll by its job": {
 		Name:      "a reply that wasn't accepted triggers no poll",

@@ -30,6 +30,9 @@ const (
 	defaultPause = 2 * time.Second
 	// maxPause keeps one refused message from holding up its namespace for long.
 	maxPause = time.Minute
+	// maxUnstaggeredPause is the longest pause that ends for all callers at once. Those that then get a 429 back off
+	// for longer than such a pause, which spreads them out and leaves more of the limit to the others.
+	maxUnstaggeredPause = 10 * time.Second
 )
 
 // Limiter is the rate limiter of one agent. It serves waiting callers by priority, and within a priority round-robin by
@@ -172,18 +175,25 @@ func (l *Limiter) pause(namespace string, length time.Duration) {
 	l.pauses[namespace] = next
 }
 
-// remainingPause lets the callers resume one after the other, within a fifth of the pause's length. If all began at
-// once, their reads would use up the agent's limit before any of them got to its message.
-func (l *Limiter) remainingPause(namespace, key string) time.Duration {
+func (l *Limiter) remainingPause(namespace, name string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	p := l.pauses[namespace]
-	if time.Since(p.end) >= p.length/5 {
+	if time.Since(p.end) > p.length {
 		delete(l.pauses, namespace)
-		return 0
 	}
 
-	stagger := backoff.Jitter(p.length, fmt.Sprint(key, p.end.UnixNano())) - p.length*9/10
-	return max(time.Until(p.end.Add(stagger)), 0)
+	return max(time.Until(p.endFor(name)), 0)
+}
+
+// endFor lets the callers resume one after the other, within a fifth of the pause's length. If all began at once, their
+// reads would use up a limit per minute before any of them got to its message.
+func (p pause) endFor(name string) time.Time {
+	if p.length <= maxUnstaggeredPause {
+		return p.end
+	}
+
+	stagger := backoff.Jitter(p.length, fmt.Sprint(name, p.end.UnixNano())) - p.length*9/10
+	return p.end.Add(stagger)
 }
