@@ -23,6 +23,8 @@ const (
 	promptPollInterval = 5 * time.Second
 	// pollBackoff is how long an error response to a poll lets the intervals grow to maxPollInterval.
 	pollBackoff = 10 * time.Minute
+	// unknownLookupInterval is how often an Unknown job looks for its task, once that is overdue in the listing.
+	unknownLookupInterval = 10 * time.Minute
 	// showsWithin is how much later than the poll that is due a change of a task may show in the status.
 	showsWithin = 10 * time.Second
 	// startShowsWithin is how long a job may look idle after the agent has begun its task.
@@ -197,8 +199,18 @@ func (h *history) whenStepIsDue(t *task, index int) time.Time {
 	neighbors := h.countNeighbors(h.senderOf(t), workBegan.Add(-maxPollInterval), due)
 	due = due.Add(t.agent.timeForPolls(neighbors*len(namespaces), changed))
 
+	if d := h.senderOf(t).at(due); d != nil && looksUpRarely(d, due) {
+		due = due.Add(unknownLookupInterval)
+	}
+
 	// A new manager begins its poll schedule anew.
 	return due.Add(h.lastRolloutBetween(changed, due).Sub(changed))
+}
+
+// looksUpRarely reports whether a job is Unknown at a time, and the task of its attempt should have been listed by then.
+func looksUpRarely(d *v1alpha1.Delegation, at time.Time) bool {
+	isOverdue := at.After(journalField(d, "deadline").Time().Add(defaultConsistencyDelay))
+	return d.Status.Phase == v1alpha1.PhaseUnknown && d.Status.TaskID == "" && isOverdue
 }
 
 // isExpectedToReport reports whether an unfinished Delegation has to show the changes of a task at a time.
