@@ -204,7 +204,7 @@ func (h *history) checkNewTask(t *task, earlier []*task) {
 		}
 
 		owner := h.senderOf(other)
-		if h.isActiveTask(other, began) && !slices.Contains(running, owner) {
+		if h.isActiveTask(other, began) && !h.hasOvertaken(other, t) && !slices.Contains(running, owner) {
 			running = append(running, owner)
 		}
 	}
@@ -223,6 +223,13 @@ func (h *history) isReplayWithoutPlace(t *task) bool {
 		return isPaused || hasInheritedAttempt(d)
 	})
 	return t.agent.deduplicates && pause != nil && pause.at.Before(t.began())
+}
+
+// hasOvertaken reports whether a replay without a place has started its task while the job of a later task had one.
+func (h *history) hasOvertaken(replayed, later *task) bool {
+	attempts := h.senderOf(later).listAttempts()
+	wasAdmitted := len(attempts) > 0 && h.noticedBy(attempts[0].at).Before(replayed.began())
+	return wasAdmitted && h.isReplayWithoutPlace(replayed)
 }
 
 // checkSecondTaskIsRepeat checks that a message has two tasks only if the gateway has forwarded it twice, or if a fault
