@@ -233,6 +233,7 @@ func anyTask(*task) bool { return true }
 type call struct {
 	method  string
 	session string
+	began   time.Time
 	params  gjson.Result
 	// hangs is true if the call never gets a response.
 	hangs bool

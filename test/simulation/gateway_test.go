@@ -172,7 +172,7 @@ func (a *agent) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		return
 	}
 	rpc := gjson.ParseBytes(body)
-	c := call{method: rpc.Get("method").Str, params: rpc.Get("params"), session: r.Header.Get(sessionHeader)}
+	c := call{method: rpc.Get("method").Str, params: rpc.Get("params"), session: r.Header.Get(sessionHeader), began: time.Now()}
 	if r.Method == http.MethodGet {
 		c.method = methodGetCard
 	}

@@ -232,7 +232,8 @@ func (h *history) checkProblemsShow(a *agent) {
 		}
 
 		recovers := slices.ContainsFunc(a.contactsDuring(from, due), func(c contact) bool { return !c.showsProblem() })
-		if !recovers && isAgentReady(h.findVersion(a.key, due)) && h.hasSameSpec(a.key, from, due) {
+		usedCurrentSpec := h.hasSameSpec(a.key, contacts[i-1].call.began, due) && h.hasSameSpec(a.key, contacts[i].call.began, due)
+		if !recovers && usedCurrentSpec && isAgentReady(h.findVersion(a.key, due)) {
 			h.violate(promiseReady, "%s is Ready at %s, although all calls since %s have failed", a.key, h.when(due), h.when(from))
 			return
 		}
