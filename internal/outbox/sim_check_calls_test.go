@@ -169,7 +169,7 @@ func (s *sim) checkNotAfter(attempt *simAttempt, d *v1alpha1.Delegation) {
 	status := &attempt.decidedOn.Status
 	isUnsentRetry := retryNumber > 0 && status.Attempts == attempt.Number-1 && status.Delivery.State == v1alpha1.DeliveryNotAccepted
 	beginsWork := attempt.numberInRetry() == 1 || isUnsentRetry
-	lateBy := attempt.Started.Sub(d.Spec.NotAfter.Time)
+	lateBy := attempt.decidedAt.Sub(d.Spec.NotAfter.Time)
 	if beginsWork && lateBy >= 0 {
 		s.violate(simPromiseInTime, "attempt %d of %s begins %s after notAfter", attempt.Number, d.Name, lateBy)
 	}
@@ -187,7 +187,7 @@ func (s *sim) checkDeliveryDeadline(attempt *simAttempt, d *v1alpha1.Delegation)
 
 	retry := s.retryOf(attempt.id, attempt.call.Retry.Number)
 	deadline := simDeadlineStart(earliest(retry.started, attempt.First), status).Add(d.Spec.DeliveryDeadline.Duration)
-	lateBy := attempt.Started.Sub(deadline)
+	lateBy := attempt.decidedAt.Sub(deadline)
 	if lateBy >= 0 {
 		s.violate(simPromiseInTime, "attempt %d of %s begins %s after the deliveryDeadline", attempt.Number, d.Name, lateBy)
 	}

@@ -29,6 +29,8 @@ type simScope struct {
 	bodyBuilt bool
 	// readAt is when the replica read all this.
 	readAt time.Duration
+	// decidedAt is when the replica last decided to send the message.
+	decidedAt time.Time
 }
 
 // simRelated is Related with whole Delegations instead of their summaries.

@@ -25,6 +25,8 @@ type simAttempt struct {
 	message simMessage
 	// checkedAt is the start of the poll that preceded a reply, or else of the attempt.
 	checkedAt time.Time
+	// decidedAt is when the attempt was checked against its deadlines. A reply reads its job between that and its start.
+	decidedAt time.Time
 
 	replica     *simReplica
 	incarnation int
@@ -103,6 +105,8 @@ func (r *simReplica) sendIfCurrent(scope *simScope, call Call, steps int, done f
 		r.reload(scope.id, steps+1)
 		return
 	}
+
+	scope.decidedAt = s.now()
 
 	cachedJob := scope.related.job
 	if cachedJob == nil {
@@ -183,6 +187,7 @@ func (r *simReplica) newAttempt(scope *simScope, call Call, done func(*CallResul
 		Attempt:              call.Attempt,
 		id:                   scope.id,
 		decidedOn:            scope.delegation,
+		decidedAt:            scope.decidedAt,
 		job:                  s.server.jobOf(scope.delegation),
 		call:                 call,
 		replica:              r,
