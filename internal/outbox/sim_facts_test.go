@@ -98,6 +98,12 @@ func (f *simFacts) allowsDuplicate(messageID string) bool {
 	return slices.Contains(f.resentIDs, messageID) || slices.Contains(f.forcedIDs, messageID)
 }
 
+// hasGivenUp reports whether a forced retry has replaced an attempt.
+func (f *simFacts) hasGivenUp(attempt *simAttempt) bool {
+	isReplaced := int(attempt.call.Retry.Number) < len(f.retries)
+	return isReplaced && slices.Contains(f.forcedIDs, attempt.message.id)
+}
+
 func (f *simFacts) wasForced() bool {
 	return len(f.forcedIDs) > 0
 }

@@ -76,11 +76,13 @@ type simDeletion struct {
 	attempts []*simAttempt
 }
 
-// noteDeletion runs when a deleted Delegation disappears. Only a job with a user's messageId is remembered.
+// noteDeletion runs when a deleted Delegation disappears. Only a job with a user's messageId is remembered, without the attempts that a
+// user has given up.
 func (s *sim) noteDeletion(id int) {
 	facts := s.facts[id]
 	if facts.manifest.MessageID != "" && facts.manifest.Continues == nil {
-		s.deletions = append(s.deletions, simDeletion{revision: s.server.revision, attempts: slices.Clone(facts.attempts)})
+		attempts := slices.DeleteFunc(slices.Clone(facts.attempts), facts.hasGivenUp)
+		s.deletions = append(s.deletions, simDeletion{revision: s.server.revision, attempts: attempts})
 	}
 }
 
