@@ -136,11 +136,14 @@ var rateLimitScenarios = map[string]func(*world){
 		attempts := w.get(books, "pay").Status.Attempts
 		w.expect(attempts == 5, "it took %d attempts; want 5, with gaps of 0, 2, 4, 8 and 16 seconds", attempts)
 	},
-	"a reply gets through an undeclared limit of one request a second":      repliesAt(evenly(60), 0),
-	"a reply gets through an undeclared limit of six requests a minute":     repliesAt(evenly(6), 0),
-	"a reply gets through an undeclared limit beside other jobs' polls":     repliesAt(evenly(60), 20),
-	"a reply gets through an undeclared token bucket that polls drain":      repliesAt(rateLimit{perMinute: 30, burst: 30}, 40),
-	"a reply gets through an undeclared limit per minute that polls use up": repliesAt(rateLimit{perMinute: 30}, 40),
+	"a reply gets through an undeclared limit of one request a second":  repliesAt(evenly(60), 0),
+	"a reply gets through an undeclared limit of six requests a minute": repliesAt(evenly(6), 0),
+	"a reply gets through an undeclared limit beside other jobs' polls": repliesAt(evenly(60), 20),
+	"a reply gets through an undeclared token bucket that polls drain":  repliesAt(rateLimit{perMinute: 30, burst: 30}, 40),
+	"a reply gets through an undeclared limit per minute that polls use up": func(w *world) {
+		// The reply has one chance a minute, and may lose several in a row to the polls.
+		replyBesidePolls(w, rateLimit{perMinute: 30}, 40, 20*time.Minute)
+	},
 	"a batch of replies gets through an undeclared limit per minute": func(w *world) {
 		a := w.setUp(traits{})
 		a.submitBatch(books, 12, script{Name: "pay", Work: time.Second, Questions: 1})
@@ -292,20 +295,23 @@ var rateLimitScenarios = map[string]func(*world){
 	},
 }
 
-// repliesAt answers a question at a rate limit that isn't declared, while the tasks of other jobs are polled.
+// repliesAt expects a reply to get through a rate limit that isn't declared within a few minutes.
 func repliesAt(limit rateLimit, otherJobs int) func(*world) {
-	return func(w *world) {
-		a := w.setUp(traits{})
-		a.awaitQuestion()
-		a.submitBatch(books, otherJobs, script{Name: "other", Work: 12 * time.Minute})
-		a.setLimit(limit)
-		time.Sleep(3 * time.Minute) // the other jobs use up the limit
+	return func(w *world) { replyBesidePolls(w, limit, otherJobs, 4*time.Minute) }
+}
 
-		w.answerQuestionOf("pay")
+// replyBesidePolls answers a question at a rate limit that isn't declared. The tasks of the other jobs outlast the reply's deadline.
+func replyBesidePolls(w *world, limit rateLimit, otherJobs int, deadline time.Duration) {
+	a := w.setUp(traits{})
+	a.awaitQuestion()
+	a.submitBatch(books, otherJobs, script{Name: "other", Work: deadline + 8*time.Minute})
+	a.setLimit(limit)
+	time.Sleep(3 * time.Minute) // the other jobs use up the limit
 
-		w.expectEnd(books, firstReply, 4*time.Minute, v1alpha1.PhaseCompleted)
-		a.setLimit(rateLimit{})
-	}
+	w.answerQuestionOf("pay")
+
+	w.expectEnd(books, firstReply, deadline, v1alpha1.PhaseCompleted)
+	a.setLimit(rateLimit{})
 }
 
 // withDeclaredRate adds a gateway that allows no bursts, and declares its limit in the RemoteAgent.
