@@ -165,7 +165,11 @@ var queueScenarios = map[string]func(*world){
 
 		w.setSuspend("remoteagent", platform, "shared", false)
 
-		a.expectStartsInOrder("pay-07")
+		// If pay-00 is reconciled before the edited agent has been discovered, it leaves the queue for a moment.
+		w.mustAwait(books, "pay-07", v1alpha1.ReasonCompleted)
+		started := a.listStarted()
+		isInOrder := started[0] <= "pay-01" && slices.IsSorted(started[1:])
+		w.expect(isInOrder, "the tasks began in the order %q; want that of their names, but the first two may swap", started)
 	},
 	"jobs whose calls an agent's restart has cut stop counting after a minute": func(w *world) {
 		a := w.setUp(traits{holdsResponse: true, limits: limitTo(2)})
