@@ -171,6 +171,14 @@ var endingScenarios = map[string]func(*world){
 
 		// The oracle checks that the status reports the duplicate task.
 	},
+	"a duplicate task that waits for a reply and can't be canceled doesn't block a retry": func(w *world) {
+		a := w.setUp(traits{cantCancel: true})
+		a.changeGateway(func(g *gateway) { g.repeats = 1 })
+
+		a.submit(books, script{Name: "pay", Work: 8 * time.Second, Questions: 1, Failures: 2}, withRetries(1)) // either task would fail
+
+		// The oracle checks that the job ends, although nobody replies to the duplicate.
+	},
 	"job that waits for its retry keeps its position in the context": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "open", Work: 4 * time.Second, Failures: 1}, inContext("month"), withRetries(1))

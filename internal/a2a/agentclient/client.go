@@ -331,7 +331,9 @@ func (c *Client) verifyNotCancelable(ctx context.Context, taskID string, refusal
 	}
 
 	if !polled.Task.State.Terminal() {
-		return ambiguous(refusal.Code, refusal.Detail+"; GetTask: it is in the state "+string(polled.Task.State))
+		doubted := ambiguous(refusal.Code, refusal.Detail+"; GetTask: it is in the state "+string(polled.Task.State))
+		doubted.UncanceledState = polled.Task.State
+		return doubted
 	}
 
 	refusal.Task = polled.Task
