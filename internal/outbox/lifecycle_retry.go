@@ -55,7 +55,7 @@ func (dec jobDecision) canRetryAutomatically(at time.Time) bool {
 	}
 
 	exhausted := dec.retry.EarlierTasks >= policy.Limit || dec.retry.Number >= record.MaxRetries
-	if exhausted || record.HasCompletedDuplicate(dec.status) {
+	if exhausted || record.MayBeDoneByDuplicate(dec.status) {
 		return false
 	}
 
@@ -104,7 +104,7 @@ func (dec jobDecision) planRetry() Step {
 		due = latest(due, scheduled.Time)
 	}
 
-	// Check the policy again, because spec.notAfter may have passed in the meantime.
+	// Check the policy again, because spec.notAfter may have passed or a duplicate appeared in the meantime.
 	allowed := scheduled != nil && dec.status.State == v1alpha1.TaskStateFailed && dec.canRetryAutomatically(due)
 
 	draft := dec.newDraft()
@@ -119,7 +119,7 @@ func (dec jobDecision) planRetry() Step {
 		return dec.planBeginRetry(dec.nextRetry())
 	}
 
-	return dec.planUpdate(draft, Wait{Until: earliest(due, dec.nextDuplicateCancel())})
+	return dec.planUpdate(draft, Wait{Until: due})
 }
 
 // planRequestedRetry begins the retry that spec.retryRequest asks for. An unresolved messageId is looked up first,
@@ -182,10 +182,6 @@ func (dec jobDecision) needsNewID() bool {
 
 // planBeginRetry returns the step that advances the journal to the next retry.
 func (dec jobDecision) planBeginRetry(next record.Retry) Step {
-	// A duplicate that hasn't been canceled may still do the work.
-	if record.HasUncanceledDuplicates(dec.status) {
-		return Wait{Until: dec.nextDuplicateCancel()}
-	}
 	return BeginRetry{Journal: record.Journal{Retry: next, Resolution: dec.status.Delivery.Resolution}}
 }
 

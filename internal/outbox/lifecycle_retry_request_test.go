@@ -339,15 +339,6 @@ func TestJobIsUnfinishedWhileItsRetryIsPending(t *testing.T) {
 	}
 }
 
-func TestRetryNeedsForceIfADuplicateHasCompleted(t *testing.T) {
-	w := newWorld(t)
-	w.FailForGood()
-
-	addCompletedDuplicate(w)
-
-	assert.Equal(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
-}
-
 func TestRequestAppliesToOneRetry(t *testing.T) {
 	endRequestedRetryWithoutJournal := func(w *world) {
 		w.Delegation.Generation = 2

@@ -82,20 +82,6 @@ func TestAutomaticRetry(t *testing.T) {
 			wantPhase:  v1alpha1.PhasePending,
 			wantReason: v1alpha1.ReasonSuspended,
 		},
-		"the retry waits until a duplicate task is canceled": {
-			given: func(w *world) {
-				w.FailWithRetriesLeft()
-				w.AddDuplicate("t-5b")
-				w.SetClock(retryDue)
-				w.Respond(wire.CancelTask, wire.NotSent)
-				w.SetCallTask("t-5b")
-			},
-			wantWrites:    new(0),
-			wantWaitUntil: retryDue + maxBackoff,
-			wantPhase:     v1alpha1.PhasePending,
-			wantReason:    v1alpha1.ReasonRetrying,
-			wantMessage:   []string{"begins at"},
-		},
 		"the TTL doesn't run between two retries": {
 			given: func(w *world) {
 				w.FailWithRetriesLeft()
@@ -152,15 +138,6 @@ func TestOtherEndsAreNotRetriedAutomatically(t *testing.T) {
 			wantPhase:   v1alpha1.PhaseUndelivered,
 			wantReason:  v1alpha1.ReasonEarlierDeliveryUnknown,
 			wantMessage: []string{"did not accept the message within"},
-		},
-		"a failed task isn't retried if a duplicate has completed": {
-			given: func(w *world) {
-				w.FailWithRetriesLeft()
-				addCompletedDuplicate(w)
-				w.SetClock(retryDue)
-			},
-			wantPhase:  v1alpha1.PhaseFailed,
-			wantReason: v1alpha1.ReasonFailed,
 		},
 	})
 }
@@ -672,13 +649,6 @@ func beginAutomaticRetry(w *world) {
 	w.FailWithRetriesLeft()
 	w.SetClock(retryDue)
 	w.Settle()
-}
-
-// addCompletedDuplicate lists a second task of the message, which completed before it could be canceled.
-func addCompletedDuplicate(w *world) {
-	w.Delegation.Status.Delivery.Duplicates = []v1alpha1.DuplicateTask{
-		{TaskID: "t-5b", Cancellation: v1alpha1.CancellationRefused, State: v1alpha1.TaskStateCompleted},
-	}
 }
 
 // createAMinuteLater makes the job a new one that is a minute younger than a job after AllowRetries.

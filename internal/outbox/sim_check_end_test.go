@@ -93,13 +93,14 @@ func (s *sim) problemOfFinished(id int, d *v1alpha1.Delegation) string {
 	}
 }
 
-// isRetryOwed reports whether spec.retry has allowed a further task at all times.
+// isRetryOwed reports whether spec.retry has allowed a further task at all times, and no duplicate stood in its way.
 func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
 	_, earlierTasks := record.SplitMessageID(d.Status.Delivery.MessageID)
 	forbidsRetry := func(version *v1alpha1.Delegation) bool {
 		spec := &version.Spec
 		isExhausted := spec.Retry == nil || spec.Retry.Limit <= earlierTasks
-		return isExhausted || spec.Cancel || spec.NotAfter != nil
+		endedWithDuplicate := version.Status.Phase.Finished() && record.MayBeDoneByDuplicate(&version.Status)
+		return isExhausted || spec.Cancel || spec.NotAfter != nil || endedWithDuplicate
 	}
 
 	return !s.server.objects[id].hasVersion(forbidsRetry)

@@ -17,9 +17,6 @@ import (
 // maxDuplicates is the maximum length of status.delivery.duplicates.
 const maxDuplicates = 100
 
-// refusalIsFinalAfter allows for agents that refuse to cancel a task just after it has asked its question.
-const refusalIsFinalAfter = time.Minute
-
 // planDuplicateCancel returns the next step toward canceling all duplicate tasks, or nil if there is nothing to do
 // right now.
 func (dec *decision) planDuplicateCancel() Step {
@@ -41,7 +38,7 @@ func (dec *decision) planDuplicateCancel() Step {
 			return call
 		}
 
-		if last.isDefiniteResponse() || isStuckAtQuestion(last) {
+		if last.isDefiniteResponse() {
 			draft := dec.newDraft()
 			draft.Delivery.Duplicates[i] = duplicateAfterCancel(duplicate.TaskID, last)
 			return dec.planUpdate(draft, nil)
@@ -94,13 +91,6 @@ func (dec *decision) isDuplicateCancelDue(last *CallResult) bool {
 	return !dec.Now.Before(last.At.Add(maxBackoff))
 }
 
-// isStuckAtQuestion reports whether the agent keeps refusing to cancel a duplicate that waits for a reply. A duplicate
-// gets no reply, so it neither ends nor does any more work.
-func isStuckAtQuestion(cancel *CallResult) bool {
-	keepsRefusing := cancel.At.Sub(cancel.Since) >= refusalIsFinalAfter
-	return keepsRefusing && cancel.UncanceledState == v1alpha1.TaskStateInputRequired
-}
-
 // nextDuplicateCancel returns when to repeat a request to cancel a duplicate, or the zero time if none is pending.
 func (dec *decision) nextDuplicateCancel() time.Time {
 	if !dec.canCancelDuplicates() {
@@ -119,11 +109,7 @@ func (dec *decision) nextDuplicateCancel() time.Time {
 
 // duplicateAfterCancel returns the status entry for a duplicate, given the agent's response to the cancel request.
 func duplicateAfterCancel(taskID string, result *CallResult) v1alpha1.DuplicateTask {
-	duplicate := v1alpha1.DuplicateTask{
-		TaskID:       taskID,
-		Cancellation: v1alpha1.CancellationRefused,
-		State:        result.UncanceledState,
-	}
+	duplicate := v1alpha1.DuplicateTask{TaskID: taskID, Cancellation: v1alpha1.CancellationRefused}
 	if result.Task != nil {
 		duplicate.State = result.Task.State
 	}

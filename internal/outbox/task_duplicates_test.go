@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
@@ -64,6 +65,65 @@ func TestASecondTaskOfTheMessage(t *testing.T) {
 			wantReason: v1alpha1.ReasonCompleted,
 		},
 	})
+}
+
+func TestRetryBeginsAfterADuplicateHasEndedWithoutAResult(t *testing.T) {
+	for _, state := range []v1alpha1.TaskState{v1alpha1.TaskStateCanceled, v1alpha1.TaskStateFailed} {
+		t.Run(string(state), func(t *testing.T) {
+			w := newWorld(t)
+			w.FailWithRetriesLeft()
+			w.AddDuplicate("t-5b")
+			w.SetClock(retryDue)
+
+			w.AddTaskCall(wire.CancelTask, "t-5b", wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "t-5b", State: state}})
+			w.Settle()
+
+			assert.Equal(t, "the number of the retry", w.Delegation.Status.Delivery.Retry, 1)
+		})
+	}
+}
+
+func TestRetryNeedsForceIfADuplicateMayHaveDoneTheWork(t *testing.T) {
+	responsesToTheCancel := map[string]wire.Result{
+		"it has completed": {
+			Outcome: wire.Refused,
+			Task:    &wire.Task{ID: "t-5b", State: v1alpha1.TaskStateCompleted},
+		},
+		"it still works after its cancellation was accepted": {
+			Outcome: wire.Accepted,
+			Task:    &wire.Task{ID: "t-5b", State: v1alpha1.TaskStateWorking},
+		},
+		"the agent can't cancel tasks": {Outcome: wire.Refused},
+		"the agent has lost it":        {Outcome: wire.Absent},
+		"its cancellation has failed":  {Outcome: wire.Ambiguous},
+	}
+
+	for name, response := range responsesToTheCancel {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.FailWithRetriesLeft()
+			w.AddDuplicate("t-5b")
+			w.SetClock(retryDue)
+
+			w.AddTaskCall(wire.CancelTask, "t-5b", response)
+			w.Settle()
+
+			assert.Equal(t, "the phase", w.Delegation.Status.Phase, v1alpha1.PhaseFailed)
+			assert.Equal(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
+		})
+	}
+}
+
+func TestForcedRetryDoesNotWaitForTheCancellationOfADuplicate(t *testing.T) {
+	w := newWorld(t)
+	w.FailForGood()
+	w.AddDuplicate("t-5b")
+	w.AddTaskCall(wire.CancelTask, "t-5b", wire.Result{Outcome: wire.Ambiguous})
+
+	w.Delegation.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: "m-71", Force: true}
+	w.Settle()
+
+	assert.Equal(t, "the number of the retry", w.Delegation.Status.Delivery.Retry, 1)
 }
 
 func TestDuplicatesStayWithinTheBoundOfTheAPI(t *testing.T) {

@@ -37,16 +37,17 @@ func NeedsForce(d *v1alpha1.Delegation) bool {
 		return true
 	case v1alpha1.DeliveryAccepted:
 		// A task that has failed needs no force, although it may have done part of its work.
-		return !status.State.Terminal() || HasCompletedDuplicate(status)
+		return !status.State.Terminal() || MayBeDoneByDuplicate(status)
 	default:
 		return false
 	}
 }
 
-// HasCompletedDuplicate reports whether a duplicate task has completed the work.
-func HasCompletedDuplicate(status *v1alpha1.DelegationStatus) bool {
+// MayBeDoneByDuplicate reports whether a duplicate task has completed, or the agent hasn't reported its end. Even an
+// accepted cancellation doesn't prove that the task stopped in time.
+func MayBeDoneByDuplicate(status *v1alpha1.DelegationStatus) bool {
 	return slices.ContainsFunc(status.Delivery.Duplicates, func(task v1alpha1.DuplicateTask) bool {
-		return task.State == v1alpha1.TaskStateCompleted
+		return !task.State.Terminal() || task.State == v1alpha1.TaskStateCompleted
 	})
 }
 

@@ -171,7 +171,7 @@ var endingScenarios = map[string]func(*world){
 
 		// The oracle checks that the status reports the duplicate task.
 	},
-	"a duplicate task that waits for a reply and can't be canceled doesn't block a retry": func(w *world) {
+	"a job doesn't wait forever for a duplicate task that can't be canceled": func(w *world) {
 		a := w.setUp(traits{cantCancel: true})
 		a.changeGateway(func(g *gateway) { g.repeats = 1 })
 

@@ -331,9 +331,7 @@ func (c *Client) verifyNotCancelable(ctx context.Context, taskID string, refusal
 	}
 
 	if !polled.Task.State.Terminal() {
-		doubted := ambiguous(refusal.Code, refusal.Detail+"; GetTask: it is in the state "+string(polled.Task.State))
-		doubted.UncanceledState = polled.Task.State
-		return doubted
+		return ambiguous(refusal.Code, refusal.Detail+"; GetTask: it is in the state "+string(polled.Task.State))
 	}
 
 	refusal.Task = polled.Task

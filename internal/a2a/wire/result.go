@@ -10,8 +10,6 @@ import (
 	"net/http"
 	"slices"
 	"time"
-
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // Outcome is what a call to an agent proved. It depends on what happened on the wire, never on the text of an error.
@@ -57,8 +55,6 @@ type Result struct {
 
 	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task
-	// UncanceledState is the state of an unfinished task that the agent has refused to cancel, and otherwise empty.
-	UncanceledState v1alpha1.TaskState
 	// OtherTaskIDs holds the ids of duplicate tasks for the same message, or of the new task that a reply started.
 	OtherTaskIDs []string
 	// CandidateTaskIDs holds some of the tasks in the message's own context, if a lookup finds that none shows it.
