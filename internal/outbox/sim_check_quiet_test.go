@@ -41,7 +41,8 @@ func (s *sim) checkQuiet() {
 
 func (s *sim) checkUnchanged(id int, before *v1alpha1.Delegation) {
 	after := s.server.current(id)
-	if after == before {
+	wasDeletedByUser := s.facts[id].deleted
+	if after == before || wasDeletedByUser {
 		return
 	}
 
