@@ -62,6 +62,7 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 		},
 		"a retry is requested": func(d *v1alpha1.Delegation) {
 			fixtures.Fail(d)
+			d.Status.Delivery.Duplicates = nil
 			d.Spec.RetryRequest = new(record.Read(d).NextRetryRequest())
 		},
 		"the journal has a retry that the status lacks": func(d *v1alpha1.Delegation) {
