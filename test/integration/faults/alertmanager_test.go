@@ -62,7 +62,9 @@ func TestAlertmanagerExampleStartsOneTaskPerAlert(t *testing.T) {
 	}
 
 	// The Alertmanagers have different annotations, which must not change the message.
-	awaitLogCount(t, receiver, " unchanged\n", 5*firingAlerts)
+	awaitLogCount(t, receiver, " unchanged\n", firingAlerts)
+	repeatNotifications(t, alertmanagers)
+	awaitLogCount(t, receiver, " unchanged\n", 3*firingAlerts)
 	if strings.Contains(receiver.Output(), "already exists") {
 		t.Error("the deliveries of an alert produced different messages")
 	}
@@ -83,7 +85,9 @@ func TestAlertmanagerExampleStartsOneTaskPerAlert(t *testing.T) {
 		s.AwaitGone(&job)
 	}
 
-	skipped := awaitLogCount(t, example.startReceiver("TTL_SECONDS=1"), " skipped: ", 2*firingAlerts)
+	restarted := example.startReceiver("TTL_SECONDS=1")
+	repeatNotifications(t, alertmanagers)
+	skipped := awaitLogCount(t, restarted, " skipped: ", 2*firingAlerts)
 	if n := len(s.Delegations()); n != 0 {
 		t.Errorf("%d jobs after the TTL; want none", n)
 	}
@@ -105,7 +109,8 @@ func TestAlertmanagerExampleStartsOneTaskPerAlert(t *testing.T) {
 	t.Logf("%d alerts: %d deliveries before the TTL, %d after it, %d tasks", firingAlerts, accepted, skipped, len(ledger.Tasks))
 }
 
-// alertExample is a copy of examples/alertmanager with local addresses and short intervals.
+// alertExample is a copy of examples/alertmanager with local addresses and short intervals. group_interval is 30 seconds,
+// because it is also a notification's timeout: on a busy machine, abandoned notifications would pile up in the receiver.
 type alertExample struct {
 	t       *testing.T
 	space   *harness.Space
@@ -120,7 +125,8 @@ func applyAlertExample(t *testing.T, s *harness.Space, agentURL string) *alertEx
 		sed -i -E -e 's|namespace: alerts|namespace: %s|' \
 			-e 's|cardURL: .*|cardURL: %s\n  updates: {pollInterval: 1s}|' \
 			-e 's|alert-receiver.alerts.svc:9000|%s|' \
-			-e 's/(_wait|_interval): .*/\1: 1s/' \
+			-e 's/(group_wait|repeat_interval): .*/\1: 1ms/' \
+			-e 's/group_interval: .*/group_interval: 30s/' \
 			-e "s|/etc/alertmanager/secrets/alert-receiver|$PWD|" *.yaml
 		echo %s >token
 		kubectl apply -k .
@@ -181,6 +187,17 @@ func fireAlerts(t *testing.T, address string, startsAt time.Time, value int) {
 	code := postJSON(t, address+"/api/v2/alerts", "", alerts)
 	if code != http.StatusOK {
 		t.Fatalf("Alertmanager responded with HTTP %d", code)
+	}
+}
+
+// repeatNotifications makes each Alertmanager notify once more. A reload saves the wait for group_interval.
+func repeatNotifications(t *testing.T, alertmanagers []string) {
+	t.Helper()
+	for _, address := range alertmanagers {
+		code := postJSON(t, address+"/-/reload", "", nil)
+		if code != http.StatusOK {
+			t.Fatalf("reloading Alertmanager: HTTP %d; want 200", code)
+		}
 	}
 }
 
