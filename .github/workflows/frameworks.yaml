@@ -1,10 +1,10 @@
-# Runs the agents whose directories a pull request changes. The nightly workflow runs all of them.
+# Runs the agents whose directories a pull request changes, or all of them if it changes a file that they share.
 name: Frameworks
 on:
   pull_request:
     paths:
-    - examples/*/**
-    - test/interop/python/*/**
+    - examples/**
+    - test/interop/python/**
 permissions:
   contents: read
 jobs:
@@ -34,9 +34,10 @@ jobs:
     - run: git config --global --add safe.directory "$PWD"
     - shell: bash
       run: |
+        shared=(examples/scripted_model.py examples/python/resume.py test/interop/python/shop.py)
         changed=()
         for directory in examples/* test/interop/python/*; do
-          if [[ -f "$directory/${{ matrix.manifest }}" ]] && ! git diff --quiet HEAD^ HEAD -- "$directory"; then
+          if [[ -f "$directory/${{ matrix.manifest }}" ]] && ! git diff --quiet HEAD^ HEAD -- "$directory" "${shared[@]}"; then
             changed+=("${directory##*/}")
           fi
         done
