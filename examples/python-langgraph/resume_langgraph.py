@@ -17,6 +17,8 @@ from langchain_core.messages import HumanMessage
 from langgraph.graph.state import CompiledStateGraph
 from langgraph.types import Command, Interrupt, StateSnapshot
 
+TAG = "a2a_task"
+
 
 class SupersededByLaterTaskError(Exception):
     """A later task has taken over the thread, so this one can't continue."""
@@ -30,11 +32,12 @@ class GraphExecutor(AgentExecutor):
 
     async def execute(self, context: RequestContext, event_queue: EventQueue) -> None:
         updater = TaskUpdater(event_queue, context.task_id, context.context_id)
-        thread = {"configurable": {"thread_id": context.context_id}}
-        state = await self.graph.aget_state(thread)
+        # LangGraph copies the tag to each checkpoint. A mark in `messages` would be lost when they are summarized.
+        config = {"configurable": {"thread_id": context.context_id}, "metadata": {TAG: context.task_id}}
+        graph_input = await self._input(context, config)
 
         # By default, a tool can start before the model's decision to call it is stored.
-        output = await self.graph.ainvoke(_input(context, state), thread, durability="sync")
+        output = await self.graph.ainvoke(graph_input, config, durability="sync")
 
         if interrupts := output.get("__interrupt__"):
             await updater.requires_input(_question(updater, interrupts[0]))
@@ -45,15 +48,20 @@ class GraphExecutor(AgentExecutor):
     async def cancel(self, context: RequestContext, event_queue: EventQueue) -> None:
         await TaskUpdater(event_queue, context.task_id, context.context_id).cancel()
 
+    async def _input(self, context: RequestContext, config: dict) -> dict | Command | None:
+        """Returns the graph's input, or None if it already has the message and continues from its checkpoint."""
+        own_checkpoints = [s async for s in self.graph.aget_state_history(config, filter=config["metadata"], limit=1)]
+        if not own_checkpoints:
+            return {"messages": [HumanMessage(_text(context.message))]}
 
-def _input(context: RequestContext, state: StateSnapshot) -> dict | Command | None:
-    """Returns the graph's input, or None if it already has the message and continues from its checkpoint."""
-    requests = [m.id for m in state.values.get("messages", []) if m.type == "human"]
-    if context.task_id not in requests:
-        return {"messages": [HumanMessage(_text(context.message), id=context.task_id)]}
-    if context.task_id != requests[-1]:
-        raise SupersededByLaterTaskError(context.task_id)
+        state = await self.graph.aget_state(config)
+        if state.metadata.get(TAG) != context.task_id:
+            raise SupersededByLaterTaskError(context.task_id)
 
+        return _resume_command(context, state)
+
+
+def _resume_command(context: RequestContext, state: StateSnapshot) -> Command | None:
     # A reply resumes only the interrupt that the user saw. Otherwise a repeated approval would approve the next call.
     asked = [m.metadata["interrupt"] for m in context.current_task.history if "interrupt" in m.metadata]
     for interrupt in state.interrupts:

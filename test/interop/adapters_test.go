@@ -108,6 +108,18 @@ func TestPythonAdapters(t *testing.T) {
 	}
 }
 
+func TestPythonGraphTakesRepliesAfterTrimmingItsConversation(t *testing.T) {
+	requireAgent(t, langGraphExample.directory)
+	s := newSettlement(t, langGraphExample)
+	trimmer := filepath.Join(harness.Root(t), "test/interop/testdata/trim_conversation.py")
+	s.start(trimmer, "AGENT="+s.program())
+
+	s.reply("desk", "approve")
+	s.reply("sofa", "reject")
+
+	s.awaitSettled(1)
+}
+
 // settlement is the job "settle" at an example behind the proxy.
 type settlement struct {
 	*harness.Space
