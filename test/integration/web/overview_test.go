@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -160,6 +161,19 @@ func TestInboxOffersAResendOnlyIfItCanWork(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestInboxOffersNoReplyToAFormThatItCannotRead(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.StartManager()
+	s.startScripted("finance", task("INPUT_REQUIRED", "May I?", object{forms.HITLExtension: object{"type": "future_request"}}))
+
+	s.ask(s.Delegation("mine"))
+
+	page := s.linkOf("anna")("inbox/mine")
+	awaitPage(t, page, "You can't reply here", "--part JSON")
+	assert.Omits(t, "page", request(t, page, "").body, `<form id="reply-`)
 }
 
 func TestAgentThatTakesNoWorkIsNotShownAsReady(t *testing.T) {
