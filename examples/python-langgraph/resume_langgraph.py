@@ -13,7 +13,7 @@ from a2a.server.events import EventQueue
 from a2a.server.tasks import TaskUpdater
 from a2a.types import Message, Part
 from google.protobuf.json_format import MessageToJson
-from langchain_core.messages import HumanMessage
+from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
 from langgraph.graph.state import CompiledStateGraph
 from langgraph.types import Command, Interrupt, StateSnapshot
 
@@ -50,15 +50,32 @@ class GraphExecutor(AgentExecutor):
 
     async def _input(self, context: RequestContext, config: dict) -> dict | Command | None:
         """Returns the graph's input, or None if it already has the message and continues from its checkpoint."""
-        own_checkpoints = [s async for s in self.graph.aget_state_history(config, filter=config["metadata"], limit=1)]
-        if not own_checkpoints:
-            return {"messages": [HumanMessage(_text(context.message))]}
+        if not await self._last_checkpoint(config, config["metadata"]):
+            ending = _end_of_unfinished_task(await self._last_checkpoint(config))
+            return {"messages": [*ending, HumanMessage(_text(context.message))]}
 
         state = await self.graph.aget_state(config)
         if state.metadata.get(TAG) != context.task_id:
             raise SupersededByLaterTaskError(context.task_id)
 
         return _resume_command(context, state)
+
+    async def _last_checkpoint(self, config: dict, metadata: dict | None = None) -> StateSnapshot | None:
+        """Unlike aget_state, leaves out the writes of an unfinished step, which a new input discards."""
+        found = [state async for state in self.graph.aget_state_history(config, filter=metadata, limit=1)]
+        return found[0] if found else None
+
+
+def _end_of_unfinished_task(state: StateSnapshot | None) -> list[BaseMessage]:
+    """Closes the turn of a canceled or failed task. Providers refuse a conversation with an open tool call."""
+    if not state or not state.next:
+        return []
+
+    messages = state.values.get("messages", [])
+    calls = [call["id"] for m in messages if m.type == "ai" for call in m.tool_calls]
+    answered = {m.tool_call_id for m in messages if m.type == "tool"}
+    results = [ToolMessage("This call may or may not have run.", tool_call_id=c) for c in calls if c not in answered]
+    return [*results, AIMessage("That task was canceled or has failed, so I won't continue it unless you ask.")]
 
 
 def _resume_command(context: RequestContext, state: StateSnapshot) -> Command | None:
@@ -71,7 +88,8 @@ def _resume_command(context: RequestContext, state: StateSnapshot) -> Command | 
 
 
 def _question(updater: TaskUpdater, interrupt: Interrupt) -> Message:
-    calls = [f"{call['name']} {json.dumps(call['args'])}" for call in interrupt.value["action_requests"]]
+    requests = interrupt.value["action_requests"]
+    calls = [f"{request['name']} {json.dumps(request['args'], ensure_ascii=False)}" for request in requests]
     return updater.new_agent_message([Part(text=f"Approve {' and '.join(calls)}?")], {"interrupt": interrupt.id})
 
 
