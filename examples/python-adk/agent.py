@@ -18,7 +18,6 @@ from google.adk import Agent
 from google.adk.a2a.utils.agent_card_builder import AgentCardBuilder
 from google.adk.apps import App, ResumabilityConfig
 from google.adk.integrations.openai import OpenAILlm
-from google.adk.sessions import DatabaseSessionService
 from google.adk.tools import FunctionTool
 from sqlalchemy.ext.asyncio import create_async_engine
 from starlette.applications import Starlette
@@ -27,7 +26,7 @@ from starlette.applications import Starlette
 sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
 
 from resume import Resumable, resume_tasks
-from resume_adk import AppExecutor
+from resume_adk import AppExecutor, ResumableSessionService
 
 HOST = os.environ.get("HOST", "127.0.0.1")
 PORT = int(os.environ.get("PORT", "8000"))
@@ -78,7 +77,7 @@ agent = Agent(
     tools=[ship, FunctionTool(refund, require_confirmation=True)],
 )
 app = App(name="shop", root_agent=agent, resumability_config=ResumabilityConfig(is_resumable=True))
-sessions = DatabaseSessionService(f"sqlite+aiosqlite:///{DATA}/sessions.db", **ONE_CONNECTION)
+sessions = ResumableSessionService(f"sqlite+aiosqlite:///{DATA}/sessions.db", **ONE_CONNECTION)
 tasks = DatabaseTaskStore(create_async_engine(f"sqlite+aiosqlite:///{DATA}/tasks.db", **ONE_CONNECTION))
 
 

@@ -19,7 +19,7 @@ from google.adk.a2a.converters.request_converter import AgentRunRequest, convert
 from google.adk.a2a.executor.a2a_agent_executor import A2aAgentExecutor
 from google.adk.a2a.executor.config import A2aAgentExecutorConfig
 from google.adk.apps import App
-from google.adk.sessions import BaseSessionService
+from google.adk.sessions import DatabaseSessionService, Session
 
 from resume import describe_error
 
@@ -28,10 +28,35 @@ TAG = "a2a_message"
 logger = logging.getLogger(__name__)
 
 
-class AppExecutor(A2aAgentExecutor):
-    """Serves a resumable app with a single agent, whose sessions are in a database."""
+class ResumableSessionService(DatabaseSessionService):
+    """Presents an open tool call as its session's last event, because only then does ADK 2.17 resume it.
 
-    def __init__(self, app: App, sessions: BaseSessionService) -> None:
+    Otherwise the task would complete without the work after a callback has changed the state.
+    """
+
+    async def get_session(self, **query) -> Session | None:
+        session = await super().get_session(**query)
+        if session:
+            _move_open_call_to_end(session.events)
+        return session
+
+    async def append_event(self, session: Session, event: Event) -> Event:
+        stored = await super().append_event(session, event)
+        _move_open_call_to_end(session.events)
+        return stored
+
+
+def _move_open_call_to_end(events: list[Event]) -> None:
+    last_turn = next((event for event in reversed(events) if event.content), None)
+    if last_turn and last_turn.get_function_calls():
+        events.remove(last_turn)
+        events.append(last_turn)
+
+
+class AppExecutor(A2aAgentExecutor):
+    """Serves a resumable app with a single agent."""
+
+    def __init__(self, app: App, sessions: ResumableSessionService) -> None:
         config = A2aAgentExecutorConfig(request_converter=_tagged_request)
         # Without use_legacy, a caller could select ADK's other executor, which adds artifacts before the work is done.
         super().__init__(runner=_ResumingRunner(app=app, session_service=sessions), config=config, use_legacy=True)

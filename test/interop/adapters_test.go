@@ -52,8 +52,7 @@ func TestPythonAdapters(t *testing.T) {
 			s.awaitSettled(1)
 		},
 		"a kill before the next question is stored doesn't approve it": func(s *settlement) {
-			killer := filepath.Join(harness.Root(s.t), "test/interop/testdata/kill_before_question.py")
-			s.start(killer, "AGENT="+s.program(), "FATAL_QUESTION=sofa")
+			s.start(s.wrapper("kill_before_question.py"), "FATAL_QUESTION=sofa")
 			s.reply("desk", "approve")
 
 			s.agent.AwaitEnd(harness.Patience)
@@ -82,6 +81,15 @@ func TestPythonAdapters(t *testing.T) {
 			s.Await("sofa", "to end", hasEnded)
 			assert.Equal(s.t, "bookings", s.shop.bookings(), map[string]int{shipLampPath: 1, refundDeskPath: 1})
 		},
+		"a follow-up works after a task has ended with an open call": func(s *settlement) {
+			s.shop.disrupt(shipLampPath, 1, respondUnavailable)
+			s.start(s.program())
+			s.AwaitPhase("settle", v1alpha1.PhaseFailed)
+
+			s.Create(s.Refinement("again", "settle", "Try again").Build())
+
+			s.AwaitPhase("again", v1alpha1.PhaseInputRequired)
+		},
 		"a failed task says why, without the API key": func(s *settlement) {
 			s.model.refusesKey.Store(true)
 
@@ -108,16 +116,30 @@ func TestPythonAdapters(t *testing.T) {
 	}
 }
 
-func TestPythonGraphTakesRepliesAfterTrimmingItsConversation(t *testing.T) {
+// SummarizationMiddleware drops the request from a long conversation in the same way.
+func TestPythonGraphTakesRepliesAfterDroppingTheRequest(t *testing.T) {
 	requireAgent(t, langGraphExample.directory)
 	s := newSettlement(t, langGraphExample)
-	trimmer := filepath.Join(harness.Root(t), "test/interop/testdata/trim_conversation.py")
-	s.start(trimmer, "AGENT="+s.program())
+	s.start(s.wrapper("drop_request.py"))
 
 	s.reply("desk", "approve")
 	s.reply("sofa", "reject")
 
 	s.awaitSettled(1)
+}
+
+func TestPythonADKResumesAToolAfterACallbackChangesState(t *testing.T) {
+	requireAgent(t, adkExample.directory)
+	s := newSettlement(t, adkExample)
+	s.shop.disrupt(shipLampPath, 1, neverRespond)
+	s.start(s.wrapper("count_runs.py"))
+
+	s.killWhen("the shipment", func() bool { return s.shop.callsTo(shipLampPath) > 0 })
+	s.reply("desk", "approve")
+	s.reply("sofa", "reject")
+
+	s.AwaitPhase("settle", v1alpha1.PhaseCompleted)
+	assert.Equal(t, "bookings", s.shop.bookings(), map[string]int{shipLampPath: 1, refundDeskPath: 1})
 }
 
 // settlement is the job "settle" at an example behind the proxy.
@@ -130,6 +152,7 @@ type settlement struct {
 	address       string
 	dataDirectory string
 	agent         *harness.Process
+	agentProgram  string
 }
 
 func newSettlement(t *testing.T, f *framework) *settlement {
@@ -148,6 +171,11 @@ func (s *settlement) program() string {
 	return filepath.Join(harness.Root(s.t), s.framework.directory, s.framework.program)
 }
 
+// wrapper returns a program of testdata, which alters the example and then runs it.
+func (s *settlement) wrapper(name string) string {
+	return filepath.Join(harness.Root(s.t), "test/interop/testdata", name)
+}
+
 // start runs the agent, the proxy and the manager, and creates the job.
 func (s *settlement) start(program string, env ...string) {
 	s.t.Helper()
@@ -164,12 +192,14 @@ func (s *settlement) startAgent(program string, env ...string) {
 	s.t.Helper()
 
 	env = append(env,
+		"AGENT="+s.program(), // for a wrapper
 		"OPENAI_BASE_URL="+s.model.url,
 		"OPENAI_API_KEY="+modelAPIKey,
 		"SHOP_URL="+s.shop.url,
 		"DATA="+s.dataDirectory,
 		"PYTHONDONTWRITEBYTECODE=", // or each start compiles the framework
 	)
+	s.agentProgram = program
 	s.agent = startProgram(s.t, pythonOf(s.t, s.framework.directory), program, s.address, env...)
 	awaitPort(s.t, s.agent, s.address)
 }
@@ -182,7 +212,7 @@ func (s *settlement) killWhen(moment string, hasCome func() bool) {
 		return hasCome(), harness.Describe(s.Get("settle"))
 	})
 	s.agent.Kill()
-	s.startAgent(s.program())
+	s.startAgent(s.agentProgram)
 }
 
 // reply waits for the question about an order, and creates a reply with the order as its name.
@@ -272,17 +302,30 @@ func (m *settlingModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// countToolResults refuses a conversation in which a tool call has no result, as OpenAI's API does.
 func countToolResults(body io.Reader) (int, error) {
-	var request struct{ Messages []struct{ Role string } }
-	err := json.NewDecoder(body).Decode(&request)
+	var request struct {
+		Messages []struct {
+			Role      string
+			ToolCalls []any `json:"tool_calls"`
+		}
+	}
+	if err := json.NewDecoder(body).Decode(&request); err != nil {
+		return 0, err
+	}
 
-	results := 0
+	var calls, results int
 	for _, message := range request.Messages {
+		calls += len(message.ToolCalls)
 		if message.Role == "tool" {
 			results++
 		}
 	}
-	return results, err
+
+	if results != calls {
+		return 0, fmt.Errorf("%d tool calls have %d results", calls, results)
+	}
+	return results, nil
 }
 
 func turnAfter(toolResults int) string {

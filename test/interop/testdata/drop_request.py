@@ -1,10 +1,7 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Runs the LangGraph program in AGENT with a graph that drops the user's request once the model has read it.
-
-SummarizationMiddleware does the same to a long conversation.
-"""
+"""Runs the LangGraph program in AGENT with a graph that drops the user's request once the model has read it."""
 
 import os
 import runpy
