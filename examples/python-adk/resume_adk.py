@@ -18,7 +18,9 @@ from google.adk.a2a.converters.part_converter import A2APartToGenAIPartConverter
 from google.adk.a2a.converters.request_converter import AgentRunRequest, convert_a2a_request_to_agent_run_request
 from google.adk.a2a.executor.a2a_agent_executor import A2aAgentExecutor
 from google.adk.a2a.executor.config import A2aAgentExecutorConfig
+from google.adk.agents import InvocationContext
 from google.adk.apps import App
+from google.adk.flows.llm_flows.functions import generate_request_confirmation_event
 from google.adk.sessions import DatabaseSessionService, Session
 
 from resume import describe_error
@@ -91,6 +93,9 @@ class _ResumingRunner(Runner):
         tag = request["run_config"].custom_metadata[TAG]
         stored = [event for event in session.events if (event.custom_metadata or {}).get(TAG) == tag]
 
+        if _lacks_question(stored):
+            stored.append(await self._store_question(session, stored[-1]))
+
         if stored:
             # The first event is the message. The others may have a result or a question that didn't reach the task.
             for event in stored[1:]:
@@ -100,6 +105,26 @@ class _ResumingRunner(Runner):
         async with aclosing(super().run_async(user_id=user_id, session_id=session_id, **request)) as events:
             async for event in events:
                 yield event
+
+    async def _store_question(self, session: Session, results: Event) -> Event:
+        calls = next(event for event in reversed(session.events) if event.get_function_calls())
+        invocation = InvocationContext(
+            session_service=self.session_service,
+            session=session,
+            agent=self.agent,
+            invocation_id=results.invocation_id,
+        )
+
+        question = generate_request_confirmation_event(invocation, calls, results)
+        question.custom_metadata = results.custom_metadata
+        return await self.session_service.append_event(session, question)
+
+
+def _lacks_question(events: list[Event]) -> bool:
+    """With parallel calls, ADK 2.17 stores that one needs approval before it asks, and doesn't ask when it resumes."""
+    needs_approval = any(event.actions.requested_tool_confirmations for event in events)
+    has_asked = any(event.long_running_tool_ids for event in events)
+    return needs_approval and not has_asked
 
 
 def _without_error_text(event: Event) -> Event:

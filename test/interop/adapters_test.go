@@ -142,6 +142,20 @@ func TestPythonADKResumesAToolAfterACallbackChangesState(t *testing.T) {
 	assert.Equal(t, "bookings", s.shop.bookings(), map[string]int{shipLampPath: 1, refundDeskPath: 1})
 }
 
+func TestPythonADKAsksForAParallelCallAfterAKill(t *testing.T) {
+	requireAgent(t, adkExample.directory)
+	s := newSettlement(t, adkExample)
+	s.model.callsInParallel.Store(true)
+	s.start(s.wrapper("kill_before_confirmation.py"))
+
+	s.agent.AwaitEnd(harness.Patience)
+	s.startAgent(s.program())
+	s.reply("desk", "approve")
+	s.reply("sofa", "reject")
+
+	s.awaitSettled(1)
+}
+
 // settlement is the job "settle" at an example behind the proxy.
 type settlement struct {
 	*harness.Space
@@ -273,6 +287,8 @@ type settlingModel struct {
 	// heldCall is the number of a call that gets no response.
 	heldCall   atomic.Int32
 	refusesKey atomic.Bool
+	// callsInParallel puts the first two tool calls into one turn.
+	callsInParallel atomic.Bool
 }
 
 func startSettlingModel(t *testing.T) *settlingModel {
@@ -298,7 +314,7 @@ func (m *settlingModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprintf(w, `{"error": {"message": "Incorrect API key provided: %s."}}`, modelAPIKey)
 	default:
 		const usage = `{"prompt_tokens": 0, "completion_tokens": 0, "total_tokens": 0}`
-		_, _ = fmt.Fprintf(w, `{"id": %q, "model": "m", "usage": %s, "choices": [%s]}`, rand.Text(), usage, turnAfter(results))
+		_, _ = fmt.Fprintf(w, `{"id": %q, "model": "m", "usage": %s, "choices": [%s]}`, rand.Text(), usage, m.turnAfter(results))
 	}
 }
 
@@ -328,21 +344,20 @@ func countToolResults(body io.Reader) (int, error) {
 	return results, nil
 }
 
-func turnAfter(toolResults int) string {
-	switch toolResults {
-	case 0:
-		return toolTurn("ship", "lamp")
-	case 1:
-		return toolTurn("refund", "desk")
-	case 2:
-		return toolTurn("refund", "sofa")
-	default:
+func (m *settlingModel) turnAfter(toolResults int) string {
+	plan := []string{toolCall("ship", "lamp"), toolCall("refund", "desk"), toolCall("refund", "sofa")}
+	if toolResults >= len(plan) {
 		return `{"finish_reason": "stop", "message": {"role": "assistant", "content": "Settled."}}`
 	}
+
+	calls := plan[toolResults]
+	if toolResults == 0 && m.callsInParallel.Load() {
+		calls += ", " + plan[1]
+	}
+	return fmt.Sprintf(`{"finish_reason": "tool_calls", "message": {"role": "assistant", "tool_calls": [%s]}}`, calls)
 }
 
-func toolTurn(tool, order string) string {
+func toolCall(tool, order string) string {
 	arguments := fmt.Sprintf(`{"order": %q}`, order)
-	call := fmt.Sprintf(`{"id": %q, "type": "function", "function": {"name": %q, "arguments": %q}}`, rand.Text(), tool, arguments)
-	return fmt.Sprintf(`{"finish_reason": "tool_calls", "message": {"role": "assistant", "tool_calls": [%s]}}`, call)
+	return fmt.Sprintf(`{"id": %q, "type": "function", "function": {"name": %q, "arguments": %q}}`, rand.Text(), tool, arguments)
 }
