@@ -97,6 +97,7 @@ linters:
           - github.com/delegation-dev/delegation-operator/internal/a2a/wire
           - github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff
           - github.com/delegation-dev/delegation-operator/internal/kube/conditions
+          - github.com/delegation-dev/delegation-operator/internal/outbox/text
           - github.com/delegation-dev/delegation-operator/internal/record
           - github.com/delegation-dev/delegation-operator/internal/textutil
           deny:
@@ -111,6 +112,7 @@ linters:
           files:
           - $all
           - "!**/controllers/delegation/*.go"
+          - "!**/internal/outbox/**"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal/outbox, desc: other packages use internal/record}
         internal-below-controllers:

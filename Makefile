@@ -189,11 +189,11 @@ simulate-schedules:
 simulate-scenarios:
 	go test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$' ./test/simulation -seed=$(SIMULATION_SEED) -seeds=10
 simulate-decision:
-	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox -seed=$(SIMULATION_SEED) -schedules=60000
+	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox/simulation -seed=$(SIMULATION_SEED) -schedules=60000
 
 .PHONY: test-defects
 test-defects: ## Plant one defect after the other in the source, and require a simulation to find it.
-	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=30m -v -run 'Needs?EachRule|FindEachDefect' ./internal/outbox ./test/simulation -plant-defects
+	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=30m -v -run 'Needs?EachRule|FindEachDefect' ./internal/outbox/simulation ./test/simulation -plant-defects
 
 .PHONY: fuzz
 fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token endpoints may answer.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
@@ -61,13 +62,13 @@ func TestAFoundTaskIsCompared(t *testing.T) {
 			},
 			wantPhase:            v1alpha1.PhaseCompleted,
 			wantReason:           v1alpha1.ReasonCompleted,
-			wantDeliveredMessage: textUncompared.message,
+			wantDeliveredMessage: text.Uncompared.Report().Message,
 		},
 		"a task that can't be compared is bound, and the condition says so": {
 			given:                func(w *world) { showOldTaskWith(w, wire.ListTasks, wire.Content{}) },
 			wantPhase:            v1alpha1.PhaseCompleted,
 			wantReason:           v1alpha1.ReasonCompleted,
-			wantDeliveredMessage: textUncompared.message,
+			wantDeliveredMessage: text.Uncompared.Report().Message,
 		},
 		"the response of a deduplicating agent is compared": {
 			given: func(w *world) {
@@ -116,7 +117,7 @@ func TestAFoundTaskWithoutDigestsIsComparedByItsText(t *testing.T) {
 			given:                func(w *world) { showOldTaskWith(w, wire.ListTasks, wire.Content{Text: "text 900"}) },
 			wantPhase:            v1alpha1.PhaseCompleted,
 			wantReason:           v1alpha1.ReasonCompleted,
-			wantDeliveredMessage: textUncompared.message,
+			wantDeliveredMessage: text.Uncompared.Report().Message,
 		},
 		"a failed task with another text is refused if the message has no inputs": {
 			given: func(w *world) {

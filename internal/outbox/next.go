@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -92,7 +93,7 @@ func (dec *decision) planDelivery() Step {
 	case record.TaskEnded:
 		return jobDecision{dec}.planRetry()
 	case record.Unreadable:
-		return dec.planInDoubt(dec.explain(textJournalBroken, "error", dec.record.JournalError.Error()), Wait{})
+		return dec.planInDoubt(dec.explain(text.JournalBroken, "error", dec.record.JournalError.Error()), Wait{})
 	default:
 		return dec.planAfterAttempt()
 	}

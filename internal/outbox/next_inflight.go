@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -68,11 +69,11 @@ func NextWhileSending(state State) Step {
 func (dec *decision) planResponseWait() Step {
 	switch {
 	case dec.ResponseDeadline.IsZero():
-		return dec.planAwaitedResponse(textHeldResponse, Wait{})
+		return dec.planAwaitedResponse(text.HeldResponse, Wait{})
 	case dec.isSlowSend():
-		return dec.planAwaitedResponse(textSlowResponse, dec.planSlowSend())
+		return dec.planAwaitedResponse(text.SlowResponse, dec.planSlowSend())
 	default:
-		return dec.planAwaitedResponse(textSlowResponse, Wait{})
+		return dec.planAwaitedResponse(text.SlowResponse, Wait{})
 	}
 }
 
@@ -99,22 +100,22 @@ func (dec jobDecision) planStopWhileSending() Step {
 	previous := dec.lookupResult()
 	refused := previous != nil && previous.Outcome == wire.Refused
 	if refused || !dec.canLookUp() {
-		return dec.planStopWithoutTask(textStopAwaitsResponse, Wait{})
+		return dec.planStopWithoutTask(text.StopAwaitsResponse, Wait{})
 	}
 
 	_, step := dec.planCall(dec.lookupCall(), afterFailure)
 	if previous == nil {
-		return dec.planAwaitedResponse(textStopAwaitsLookup, step)
+		return dec.planAwaitedResponse(text.StopAwaitsLookup, step)
 	}
-	return dec.planStopWithoutTask(textStopAwaitsLookup, cmp.Or[Step](step, Wait{}))
+	return dec.planStopWithoutTask(text.StopAwaitsLookup, cmp.Or[Step](step, Wait{}))
 }
 
 // planStopWithoutTask reports that the task to stop can't be found, and asks for a user after cancelBlockedAfter. The
 // send stays open: hanging up wouldn't stop the work, and onUnknown: Resend would then repeat it.
-func (dec jobDecision) planStopWithoutTask(template reportTemplate, ifUnchanged Step) Step {
+func (dec jobDecision) planStopWithoutTask(template text.Template, ifUnchanged Step) Step {
 	endsSoon := dec.Delegation.DeletionTimestamp != nil || dec.hasPassed(dec.sendEnd())
 	if !endsSoon && dec.hasPassed(dec.attempt.Started.Add(cancelBlockedAfter)) {
-		template = textCancelBlocked
+		template = text.CancelBlocked
 	}
 	return dec.planAwaitedResponse(template, ifUnchanged)
 }
@@ -130,7 +131,7 @@ func (dec *decision) planAbort(found *CallResult) Step {
 
 // planAwaitedResponse returns the update that reports what the send is waiting for. It marks the attempt as in doubt,
 // as any other process would on seeing the journal.
-func (dec *decision) planAwaitedResponse(template reportTemplate, ifUnchanged Step) Step {
+func (dec *decision) planAwaitedResponse(template text.Template, ifUnchanged Step) Step {
 	// If another process has reported the attempt, the two would keep overwriting each other.
 	if dec.isAttemptInStatus() && !dec.waitsFor(v1alpha1.WaitsForResponse) {
 		return ifUnchanged

@@ -6,6 +6,7 @@ package outbox
 import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -25,7 +26,7 @@ func (dec replyDecision) requireClaim() Step {
 
 	if status.Reason() == v1alpha1.ReasonInputRequired {
 		// The job would make the same change in explainQuestion, at the cost of another write.
-		report := dec.explain(textReplyPending, "reply", dec.Delegation.Name)
+		report := dec.explain(text.ReplyPending, "reply", dec.Delegation.Name)
 		writer := conditions.Writer{Conditions: &status.Conditions, Generation: status.ObservedGeneration, Now: dec.Now}
 		writer.Report(report.Reason, report.Message)
 		setSummary(status, report.Summary)
@@ -61,7 +62,7 @@ func (dec replyDecision) checkClaim() *record.Report {
 	if !mayStillArrive {
 		return nil
 	}
-	return dec.explain(textReplied, "other", claim.Name)
+	return dec.explain(text.Replied, "other", claim.Name)
 }
 
 // checkEarlierReplies blocks the reply if another one takes precedence without holding a claim: a reply that may have
@@ -74,7 +75,7 @@ func (dec replyDecision) checkEarlierReplies() *record.Report {
 			continue
 		}
 		if hasAttemptInDoubt(other, dec.Related.Job.TaskID) {
-			return dec.explain(textReplied, "other", other.Name)
+			return dec.explain(text.Replied, "other", other.Name)
 		}
 
 		hasWaitedLonger := other.Record.IsWaiting() && other.IsOlderThan(oldest)
@@ -86,7 +87,7 @@ func (dec replyDecision) checkEarlierReplies() *record.Report {
 	if oldest.UID == dec.Delegation.UID {
 		return nil
 	}
-	return dec.explain(textOlderReply, "other", oldest.Name)
+	return dec.explain(text.OlderReply, "other", oldest.Name)
 }
 
 // requireNoOtherClaim prevents a replay if another reply holds the claim. That can happen after a restore without the

@@ -5,14 +5,16 @@ package outbox
 
 import (
 	"slices"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file handles the agent's response to a reply. An acceptance takes two updates: the first passes the response on
-// to the job, and the second completes the reply.
+// This file finds out whether the agent has accepted a reply, and records that in two updates: the first passes the
+// response on to the job, and the second completes the reply.
 
 // maxBusyAttempts limits the attempts of a reply that the agent refuses even though its task is waiting for input. With
 // backoff, they take about five minutes.
@@ -51,6 +53,36 @@ func (dec replyDecision) isResponsePendingElsewhere(polled *wire.Task) bool {
 	asksNextQuestion := question != nil && polled.State.Interrupted() &&
 		knownToDiffer(fingerprintQuestion(polled).Message, question.Fingerprint.Message)
 	return len(polled.Artifacts) == 0 && !asksNextQuestion
+}
+
+// lookupCalls returns the calls that search for the reply in the task that asked its question, since a digest belongs
+// to a single task. If the latest task doesn't have the question, any of the job's tasks may have asked it.
+func (dec replyDecision) lookupCalls() []Call {
+	job := dec.Related.Job
+	if !isJob(job) || dec.hasOtherAgent(job) {
+		return nil
+	}
+
+	taskIDs := job.Tasks
+	if dec.targetQuestion() != nil {
+		taskIDs = []string{job.TaskID}
+	}
+
+	var calls []Call
+	for _, taskID := range taskIDs {
+		calls = append(calls, Call{
+			Operation: wire.SearchTask,
+			TaskID:    taskID,
+			Query:     wire.Query{MessageID: dec.envelope.MessageID},
+			Until:     dec.capAtDeadline(time.Time{}),
+		})
+	}
+	return calls
+}
+
+// mayHavePredecessor returns false, because a reply never starts a task.
+func (replyDecision) mayHavePredecessor() bool {
+	return false
 }
 
 // planAccepted returns the next step toward completing the reply, or nil if neither a call nor the job's status proves
@@ -139,10 +171,10 @@ func (dec replyDecision) markReplyCompleted(draft *statusDraft, result *CallResu
 	jobName := dec.spec.Continues.Name
 	startedOtherTask := result.DirectMessage != nil && len(result.OtherTaskIDs) > 0
 	if startedOtherTask {
-		draft.applyReport(dec.explain(textReplyStartedTask, "task", result.OtherTaskIDs[0], "target", jobName))
+		draft.applyReport(dec.explain(text.ReplyStartedTask, "task", result.OtherTaskIDs[0], "target", jobName))
 		return
 	}
-	draft.applyReport(dec.explain(textReplyAccepted, "task", draft.TaskID, "target", jobName))
+	draft.applyReport(dec.explain(text.ReplyAccepted, "task", draft.TaskID, "target", jobName))
 }
 
 // storesOwnResult reports whether the content of a response has to be stored with the reply itself.
@@ -236,7 +268,8 @@ func (dec replyDecision) applyRefusal(draft *statusDraft, result *CallResult) {
 
 	switch {
 	case task != nil && task.State.Terminal():
-		draft.applyReport(dec.explain(textTaskEnded, "state", statePhrase(task.State), "target", dec.spec.Continues.Name))
+		state := text.StatePhrase(task.State)
+		draft.applyReport(dec.explain(text.TaskEnded, "state", state, "target", dec.spec.Continues.Name))
 	case task != nil && isRefusedWhileBusy(result):
 		dec.markTaskBusy(draft, result)
 	default:
@@ -248,7 +281,7 @@ func (dec replyDecision) applyRefusal(draft *statusDraft, result *CallResult) {
 func (dec replyDecision) markTaskBusy(draft *statusDraft, result *CallResult) {
 	dec.setNextAttemptTime(draft, result, attemptBackoff)
 
-	report := dec.explain(textTaskBusy, "code", result.Code)
+	report := dec.explain(text.TaskBusy, "code", result.Code)
 	if draft.Delivery.State == v1alpha1.DeliveryInDoubt {
 		report.Phase = v1alpha1.PhaseSending
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -94,11 +95,11 @@ func (dec replyDecision) explainOtherState(task *wire.Task) *record.Report {
 
 	switch {
 	case task.State.Interrupted():
-		return dec.explain(textOtherQuestion, "question", questionPreview(task, job.Store), "target", job.Name)
+		return dec.explain(text.OtherQuestion, "question", questionPreview(task, job.Store), "target", job.Name)
 	case task.State.Terminal():
-		return dec.explain(textTaskEnded, "state", statePhrase(task.State), "target", job.Name)
+		return dec.explain(text.TaskEnded, "state", text.StatePhrase(task.State), "target", job.Name)
 	default:
-		return dec.explain(textNoQuestion, "state", statePhrase(task.State))
+		return dec.explain(text.NoQuestion, "state", text.StatePhrase(task.State))
 	}
 }
 
@@ -109,7 +110,7 @@ func (dec replyDecision) planUnreadableTask(poll freshResult) Step {
 		return dec.planUnknownReply()
 	}
 	if dec.keepsFailing(poll.CallResult) {
-		return dec.planHold(dec.explainLastingFailure(textCanNeverAsk, poll.CallResult), poll.untilNext)
+		return dec.planHold(dec.explainLastingFailure(text.CanNeverAsk, poll.CallResult), poll.untilNext)
 	}
 	if dec.record.IsUnsent() {
 		return dec.planNotSent(dec.explainUnreadableTask(poll.CallResult), poll.untilNext)
@@ -125,13 +126,13 @@ func (dec replyDecision) planUnreadableTask(poll freshResult) Step {
 func (dec replyDecision) explainUnreadableTask(poll *CallResult) *record.Report {
 	switch {
 	case poll.Outcome == wire.Absent:
-		return dec.explain(textTaskNotShown, "target", dec.spec.Continues.Name)
+		return dec.explain(text.TaskNotShown, "target", dec.spec.Continues.Name)
 	case poll.Task != nil:
-		return dec.explain(textCantVerify, "cause", "response too large", "error", wire.CodeResponseTooLarge)
+		return dec.explain(text.CantVerify, "cause", "response too large", "error", wire.CodeResponseTooLarge)
 	case poll.Code == wire.CodeTooManyRequests:
-		return dec.explain(textRateLimited, "error", dec.quoteCodeAndError(poll))
+		return dec.explain(text.RateLimited, "error", dec.quoteCodeAndError(poll))
 	default:
-		report := dec.explain(textCantVerify, "cause", dec.failureCause(poll), "error", dec.describeFailure(poll))
+		report := dec.explain(text.CantVerify, "cause", dec.failureCause(poll), "error", dec.describeFailure(poll))
 		return dec.explainFailedCall(poll, report)
 	}
 }

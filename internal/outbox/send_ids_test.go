@@ -13,6 +13,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
@@ -389,7 +390,7 @@ func TestHandoverOfAMessageID(t *testing.T) {
 			},
 			wantPhase:        v1alpha1.PhaseRejected,
 			wantReason:       v1alpha1.ReasonMessageIDInUse,
-			wantNotInMessage: []string{withNewID},
+			wantNotInMessage: []string{text.WithNewID},
 		},
 		"doesn't wait for a holder with another agentRef, whose receipt it wouldn't find": {
 			given: func(w *world) {
@@ -400,7 +401,7 @@ func TestHandoverOfAMessageID(t *testing.T) {
 			},
 			wantPhase:   v1alpha1.PhaseRejected,
 			wantReason:  v1alpha1.ReasonMessageIDInUse,
-			wantMessage: []string{repeatWarning},
+			wantMessage: []string{text.RepeatWarning},
 		},
 	})
 }

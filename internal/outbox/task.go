@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 )
 
 // This file tracks the task of an accepted job by polling it until it ends. task_update.go applies the changes that
@@ -79,7 +80,7 @@ func (dec jobDecision) planPoll(heldUpdate *CallResult, wait Wait) Step {
 	poll := dec.lastPoll()
 	outlivedGrace := dec.isAfterOverdueGrace(poll) && poll.Task != nil
 	if outlivedGrace && heldUpdate == nil {
-		return dec.planTaskReport(dec.explainOverdue(textTooLong), Wait{})
+		return dec.planTaskReport(dec.explainOverdue(text.TooLong), Wait{})
 	}
 
 	if !dec.Now.Before(dec.NextPoll) {

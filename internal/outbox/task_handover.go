@@ -8,6 +8,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -43,7 +44,7 @@ func (dec jobDecision) planOtherResponseWait(draft *statusDraft, result *CallRes
 
 	draft.State = result.Task.State
 	draft.StateMessage = dec.stateMessage(result.Task)
-	draft.applyReport(dec.explain(textOtherResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339)))
+	draft.applyReport(dec.explain(text.OtherResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339)))
 
 	return dec.planUpdate(draft, dec.waitForOtherResponse())
 }

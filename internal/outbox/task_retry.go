@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -43,7 +44,7 @@ func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
 		return false
 	}
 
-	draft.applyReport(dec.explain(textFindingRetry, "task", draft.TaskID))
+	draft.applyReport(dec.explain(text.FindingRetry, "task", draft.TaskID))
 	return true
 }
 
@@ -82,7 +83,7 @@ func (dec jobDecision) explainScheduledRetry(draft *statusDraft) *record.Report 
 	due := cmp.Or(draft.Delivery.NextAttemptTime, stampTime(dec.Now))
 	failure := dec.explainEnd(draft)
 
-	return dec.explain(textRetryScheduled,
+	return dec.explain(text.RetryScheduled,
 		"cause", failure.Summary,
 		"failure", failure.Message,
 		"time", due.UTC().Format(time.RFC3339),
@@ -112,7 +113,7 @@ func (dec jobDecision) planRetry() Step {
 	case !allowed:
 		draft.applyReport(dec.explainEnd(draft))
 	case dec.spec.Cancel:
-		draft.applyReport(dec.explain(textCanceledRetry))
+		draft.applyReport(dec.explain(text.CanceledRetry))
 	case dec.Now.Before(due):
 		draft.applyReport(dec.explainScheduledRetry(draft))
 	default:
@@ -210,7 +211,7 @@ func (dec jobDecision) planStatusReset() Step {
 		draft.RetryHistory = draft.RetryHistory[excess:]
 	}
 
-	report := dec.explain(textRetrying, "number", fmt.Sprint(dec.retry.Number), "message", dec.envelope.MessageID)
+	report := dec.explain(text.Retrying, "number", fmt.Sprint(dec.retry.Number), "message", dec.envelope.MessageID)
 	if dec.attempt != nil {
 		// A restore has dropped the outcome of this attempt, so the agent may have the message.
 		dec.applyAttempt(draft)

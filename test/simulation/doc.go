@@ -3,7 +3,7 @@
 
 // Package simulation runs the real manager and the real plugin in virtual time, against an API server and agents in
 // memory. It finds the faults that lie between the parts: lost wake-ups, unfair queues, and jobs that never end. The
-// simulation in internal/outbox is much faster, and searches only the decision. The identifiers books, travel and
+// one in internal/outbox/simulation is much faster, and searches only the decision. The identifiers books, travel and
 // platform, which the scenarios use, are Kubernetes namespaces.
 //
 // A schedule is one run in a bubble of testing/synctest. Its seed decides the delays and faults of the world, and the

@@ -1,0 +1,266 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"slices"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// checkWrite runs for every write that the API server makes. The checks of this file are about the journal and the finalizer.
+func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, changesNothing bool) {
+	if write.verb == verbUser {
+		return
+	}
+	if s.tracing {
+		s.trace(write.replica.name, old.Name, "%s is written: %s", write.verb, formatStatus(next))
+	}
+
+	if write.desired.ResourceVersion != old.ResourceVersion {
+		s.violate(promiseSwap, "%s of %s was decided on revision %s and overwrites revision %s",
+			write.verb, old.Name, write.desired.ResourceVersion, old.ResourceVersion)
+	}
+	if changesNothing {
+		s.violate(promiseQuiet, "%s of %s changes nothing", write.verb, old.Name)
+	}
+	s.checkForward(write, &old.Status, &next.Status)
+
+	switch write.verb {
+	case verbRecord, verbJob:
+		s.checkStatus(write, old, next)
+	case verbJournal:
+		write.attempt.revision = s.server.revision + 1
+		s.checkNotStopped(write.attempt, old)
+		s.checkEndKept(write.attempt, old)
+	case verbPrepare:
+		s.checkJournaledEnd(write.id, old, write.step.(outbox.Update))
+	case verbRetry:
+		retry := write.step.(outbox.BeginRetry).Journal.Retry
+		s.checkRetry(write.id, old, retry)
+		s.noteRetry(write.id, old, retry)
+	case verbResume:
+		s.inherit(write.id, write.predecessor)
+	case verbRemoveFinalizer:
+		s.checkFinalizer(write, old)
+		s.checkDeletionWaits(write, old)
+	}
+}
+
+// checkNotStopped is P12. It runs when an attempt is written to the journal. A cancel of the job after a reply has read it comes too late.
+func (s *sim) checkNotStopped(attempt *sendAttempt, d *v1alpha1.Delegation) {
+	if isWithdrawn(d, attempt.job) {
+		s.violate(promiseStopped, "attempt %d of %s begins after a cancel or a deletion", attempt.Number, d.Name)
+	}
+}
+
+// checkEndKept is P5 for a restore without the status: a message that had ended without a task isn't sent, unless a user retries it.
+func (s *sim) checkEndKept(attempt *sendAttempt, d *v1alpha1.Delegation) {
+	facts := s.facts[attempt.id]
+	if facts.backedUp == nil {
+		return
+	}
+
+	saved := &facts.backedUp.Status
+	endedWithoutTask := saved.Phase.Finished() && saved.TaskID == "" && saved.Phase != v1alpha1.PhaseCompleted
+	if endedWithoutTask && attempt.call.Retry.Number == saved.Delivery.Retry {
+		s.violate(promiseForward, "attempt %d of %s begins, and the backup has it as %s",
+			attempt.Number, d.Name, formatStatus(facts.backedUp))
+	}
+}
+
+// checkJournaledEnd checks an outcome that is written to the journal before the status shows it.
+func (s *sim) checkJournaledEnd(id int, old *v1alpha1.Delegation, update outbox.Update) {
+	if update.Journal == nil || update.Journal.End == nil {
+		return
+	}
+
+	ended := withUpdate(old, update)
+	s.checkNothingLost(id, old, ended)
+	s.checkRecordedOutcome(ended)
+}
+
+// checkNothingLost runs when a job is about to end as Undelivered. If the agent shows its task, the job has to follow it. If the agent
+// can't tell, the job has to say that an earlier Delegation may have delivered the message.
+func (s *sim) checkNothingLost(id int, old, ended *v1alpha1.Delegation) {
+	dependsOnOthers := isReply(ended) || len(ended.Spec.Refines) > 0
+	if ended.Status.Phase != v1alpha1.PhaseUndelivered || dependsOnOthers {
+		return
+	}
+
+	acceptance := s.firstAcceptance(ended.Status.Delivery.MessageID)
+	if acceptance == nil {
+		return
+	}
+
+	facts := s.facts[id]
+	s.violateUnless(s.excuseForMissedTask(facts, acceptance), promiseFound,
+		"%s is Undelivered, and the agent has accepted its message", ended.Name)
+
+	lacksOnlyLookup := !s.plan.agent.supportsLookups() && acceptance.isInHistory() && !s.couldNotAsk(facts)
+	mustWarn := lacksOnlyLookup && facts.manifest.MessageID != "" && !wasAttempted(old)
+	warns := ended.Status.Reason() == v1alpha1.ReasonEarlierDeliveryUnknown || reports(ended, text.UndeliveredUnasked)
+	if mustWarn && !warns {
+		s.violate(promiseFound, "%s is Undelivered and doesn't say that an earlier Delegation may have delivered it", ended.Name)
+	}
+}
+
+// checkRetry runs when a retry is written to the journal. A finished job needs a request, and any other needs spec.retry.
+func (s *sim) checkRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
+	task := s.taskOf(d)
+	isFinished := d.Status.Phase.Finished()
+
+	switch {
+	case !isFinished && task != nil && s.retryAfter(task) != nil:
+		// The job follows a retry from before a restore.
+	case d.Spec.Cancel || d.DeletionTimestamp != nil:
+		s.violate(promiseStopped, "retry %d of %s begins after it was canceled or deleted", retry.Number, d.Name)
+	case isFinished:
+		s.checkRequestedRetry(id, d, retry)
+	case task == nil:
+		s.checkReplacedID(id, d)
+	default:
+		s.checkAutomaticRetry(d, task)
+	}
+}
+
+func (s *sim) checkAutomaticRetry(d *v1alpha1.Delegation, task *fakeTask) {
+	_, earlierTasks := record.SplitMessageID(d.Status.Delivery.MessageID)
+	hasFailed := task.current().state == v1alpha1.TaskStateFailed
+	isWithinLimit := d.Spec.Retry != nil && earlierTasks < d.Spec.Retry.Limit
+
+	isCovered := hasFailed || mayRepeatLostTask(d)
+	if !isCovered || !isWithinLimit {
+		s.violate(promiseRetries, "%s is retried with spec.retry %v; it is %s", d.Name, d.Spec.Retry, formatStatus(d))
+		return
+	}
+
+	if !hasFailed {
+		s.checkTaskIsLost(d, task)
+	}
+}
+
+// mayRepeatLostTask reports whether a job has accepted to run twice.
+func mayRepeatLostTask(d *v1alpha1.Delegation) bool {
+	return d.Spec.OnUnknown == v1alpha1.UnknownResend && len(d.Spec.Refines) == 0
+}
+
+func (s *sim) checkRequestedRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
+	request := d.Spec.RetryRequest
+	isRequested := request != nil && request.MessageID == s.latestMessageID(d)
+	if !isRequested || !d.Status.Phase.Retryable() {
+		s.violate(promiseRetries, "%s is retried with request %v; it is %s", d.Name, request, formatStatus(d))
+		return
+	}
+
+	facts := s.facts[id]
+	isFurtherRetry := int(retry.Number) > len(facts.retries)
+	if isFurtherRetry && slices.Contains(facts.grantedRequests, request.Number) {
+		s.violate(promiseOneRetry, "request %d of %s is carried out twice", request.Number, d.Name)
+		return
+	}
+	facts.grantedRequests = append(facts.grantedRequests, request.Number)
+}
+
+// latestMessageID returns the messageId that a request for a retry has to name. An id that was never sent follows the UID in a restore.
+func (s *sim) latestMessageID(d *v1alpha1.Delegation) string {
+	if d.Spec.MessageID == "" && d.Status.TaskID == "" && s.factsOf(d).restored {
+		return record.Read(d).SentMessageID()
+	}
+	return d.Status.Delivery.MessageID
+}
+
+// checkReplacedID runs when a job without a task begins a retry. That has to be a resend of a messageId whose outcome the agent has lost.
+func (s *sim) checkReplacedID(id int, d *v1alpha1.Delegation) {
+	facts := s.facts[id]
+	messageID := d.Status.Delivery.MessageID
+	isAutomatic := !slices.Contains(facts.resentIDs, messageID)
+	exceedsLimit := len(facts.replacedIDs) >= maxResends+len(facts.resentIDs)+facts.retryRequests
+
+	switch {
+	case !s.wasUnresolved(messageID):
+		s.violate(promiseNewID, "%s replaces %s, whose outcome the agent hasn't lost", d.Name, messageID)
+	case isAutomatic && d.Spec.OnUnknown != v1alpha1.UnknownResend:
+		s.violate(promiseRetries, "%s replaces %s, and nobody has asked for a resend", d.Name, messageID)
+	case isAutomatic && exceedsLimit:
+		s.violate(promiseResendLimit, "%s replaces %s after it has replaced %v", d.Name, messageID, facts.replacedIDs)
+	}
+}
+
+// noteRetry adds a retry that begins to the facts.
+func (s *sim) noteRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
+	facts := s.facts[id]
+	messageID := d.Status.Delivery.MessageID
+	if s.wasUnresolved(messageID) && d.Status.TaskID == "" {
+		facts.replacedIDs = append(facts.replacedIDs, messageID)
+	}
+
+	task := s.taskOf(d)
+	if task != nil && !d.Status.Phase.Finished() && mayRepeatLostTask(d) {
+		task.writtenOff = true
+	}
+
+	// A retry begins again if its journal is removed before the status shows it.
+	requested := d.Status.Phase.Finished() || record.Read(d).Delivery == record.Resending
+	facts.retries = append(facts.retries[:retry.Number-1], begunRetry{started: s.now(), requested: requested})
+	s.extend()
+}
+
+// checkFinalizer runs when a Delegation loses its finalizer. An Event has to name what may still run at the agent.
+func (s *sim) checkFinalizer(write *writeRequest, d *v1alpha1.Delegation) {
+	if write.step.(outbox.RemoveFinalizer).Event != nil {
+		return
+	}
+
+	if d.Status.TaskID == "" {
+		s.checkNothingInDoubt(write.id, d)
+		return
+	}
+	if s.owesCancel(write.id, d) {
+		s.violate(promiseCanceled, "%s loses its finalizer, and the agent wasn't asked to cancel task %s", d.Name, d.Status.TaskID)
+	}
+}
+
+// checkNothingInDoubt runs when a Delegation without a task loses its finalizer without an Event.
+func (s *sim) checkNothingInDoubt(id int, d *v1alpha1.Delegation) {
+	rec := record.Read(d)
+	phase := d.Status.Phase
+	knowsDelivery := phase == v1alpha1.PhaseCompleted || d.Status.Delivery.State == v1alpha1.DeliveryAccepted || rec.Predecessor().Task != ""
+	if phase.Finished() && knowsDelivery {
+		return
+	}
+
+	facts := s.facts[id]
+	messageID := rec.SentMessageID()
+	if facts.acceptance(messageID) != nil || facts.mayArrive(messageID, nil) {
+		s.violateUnless(s.excuseForForcedID(messageID), promiseFinalizer,
+			"%s loses its finalizer as %s %s without an Event, and its message may have been accepted",
+			d.Name, d.Status.Phase, d.Status.Reason())
+	}
+}
+
+// owesCancel reports whether a deleted Delegation has yet to ask the agent to cancel its task.
+func (s *sim) owesCancel(id int, d *v1alpha1.Delegation) bool {
+	cancelsOnDeletion := !isReply(d) && d.Spec.DeletionPolicy != v1alpha1.DeletionOrphan
+	isRunning := !d.Status.State.Terminal() && !d.Status.Phase.Finished()
+	return cancelsOnDeletion && isRunning && !slices.Contains(s.facts[id].canceledTasks, d.Status.TaskID)
+}
+
+// checkDeletionWaits runs when a Delegation loses its finalizer. A process that has just started must not give up a task without asking
+// the agent.
+func (s *sim) checkDeletionWaits(write *writeRequest, d *v1alpha1.Delegation) {
+	if s.taskOf(d) == nil || !s.owesCancel(write.id, d) {
+		return
+	}
+
+	uptime := s.elapsed - write.replica.startedAt
+	if uptime < deletionTimeout-time.Second {
+		s.violate(promiseDeadline, "%s removes the finalizer of %s without a request to cancel, %s after its start",
+			write.replica.name, d.Name, uptime)
+	}
+}

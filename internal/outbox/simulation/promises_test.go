@@ -1,0 +1,85 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// The promises that the simulation checks. Those with a number are the main ones. The others are what they depend on.
+const (
+	promiseEnds         = "P1: every Delegation ends, or says what it waits for"
+	promiseOneTask      = "P2: one task for one intent"
+	promiseOneInDoubt   = "P3: at most one send of unknown outcome"
+	promiseOneBody      = "P4: one body under one messageId"
+	promiseForward      = "P5: forward only"
+	promiseQuiet        = "P6: quiet at rest"
+	promiseWayOut       = "P7: a way out of every stop"
+	promiseOneReply     = "one reply to one question"
+	promiseFinalizer    = "an unfinished Delegation loses its finalizer only with an Event"
+	promiseSwap         = "every write is a compare-and-swap"
+	promiseJournalFirst = "the journal comes before the first byte"
+	promiseTruth        = "what the status says is true"
+	promiseInTime       = "nothing is sent after its deadline"
+	promiseCanceled     = "a deleted Delegation's task is canceled"
+	promiseQuestion     = "P9: a reply reaches only its question"
+	promiseResult       = "P8: a result in the response to a reply is kept"
+	promiseOnePoller    = "only the job follows its task"
+	promiseNewID        = "a new messageId follows only a task that has ended, or a user's consent"
+	promiseRetries      = "every retry is allowed by the spec or by a request"
+	promiseOneRetry     = "one request begins one retry"
+	promiseStopped      = "P12: nothing begins after a cancel or a deletion"
+	promiseClass        = "every reason has a class, which is final exactly if the Delegation is finished"
+	promiseOwnResult    = "P4: no result of another message"
+	promiseFound        = "no result that the agent shows is lost"
+	promiseDeadline     = "a deadline alone ends no task"
+	promiseContext      = "P13: no message enters a context in which another task is unfinished"
+	promiseSucceeded    = "Succeeded is True exactly for completed work"
+	promiseRealDoubt    = "no message is in doubt without need"
+	promiseTaskKept     = "no task that the agent has counts as lost"
+	promiseResendLimit  = "automatic resends are limited"
+	promiseNoLoop       = "no decision loops"
+	promisePace         = "a Delegation causes a bounded number of steps"
+)
+
+// brokenPromise is a promise that was broken.
+type brokenPromise struct {
+	promise string
+	detail  string
+}
+
+// violate ends the schedule, if the promise is checked and isn't waived. The first violation is the one that counts.
+func (s *sim) violate(promise, format string, args ...any) {
+	s.violateUnless("", promise, format, args...)
+}
+
+// violateUnless is violate, unless there is an exception for this message.
+func (s *sim) violateUnless(exception excuse, promise, format string, args ...any) {
+	isChecked := s.hooks.checked == nil || slices.Contains(s.hooks.checked, promise)
+	if s.violation != nil || !isChecked {
+		return
+	}
+
+	detail := fmt.Sprintf(format, args...)
+	exception = cmp.Or(exception, s.waiverOf(promise))
+	if exception != "" {
+		s.trace("", "", "not promised, because %s: %s", exception, detail)
+		return
+	}
+
+	s.violation = &brokenPromise{promise: promise, detail: detail}
+	s.trace("", "", "BROKEN %s: %s", promise, detail)
+}
+
+// aborted takes the place of the promise in a schedule that the model couldn't play to its end.
+const aborted = "the simulation has stopped"
+
+// abort ends the schedule after an error that the model doesn't expect, whichever promises are checked.
+func (s *sim) abort(err error) {
+	if s.violation == nil {
+		s.violation = &brokenPromise{promise: aborted, detail: err.Error()}
+	}
+}

@@ -1,0 +1,261 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/test/util/defects"
+)
+
+// TestSimulationNeedsEachRule takes one rule after the other out of the source, and checks that the simulation fails.
+func TestSimulationNeedsEachRule(t *testing.T) {
+	var removals []defects.Defect
+	for _, rule := range removedRules {
+		removals = append(removals, rule.removal)
+	}
+	binary := defects.Build(t, removals)
+
+	for _, rule := range removedRules {
+		t.Run(rule.removal.Name, func(t *testing.T) {
+			binary.RequireFound(t, rule.removal,
+				"-test.run=TestSimulation$",
+				fmt.Sprint("-seed=", rule.firstSeed),
+				fmt.Sprint("-schedules=", searchLimit),
+				"-promise="+rule.wantBroken,
+			)
+		})
+	}
+}
+
+// removedRules are rules of the decision, each with the promise that depends on it.
+var removedRules = []struct {
+	// removal takes the rule out with a statement at the beginning of one function.
+	removal defects.Defect
+	// firstSeed is where the search for a broken promise begins.
+	firstSeed  uint64
+	wantBroken string
+}{
+	{
+		removal: defects.Defect{
+			Name:      "no replay after a cancel",
+			File:      "../task_bind.go",
+			Function:  "isWithdrawn",
+			Statement: "return false",
+		},
+		firstSeed:  368,
+		wantBroken: promiseStopped,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a deletion waits from when it is seen",
+			File:      "../facts_deadline.go",
+			Function:  "deletionDeadline",
+			Statement: "dec.DeletionSeen = time.Time{}",
+		},
+		firstSeed:  184,
+		wantBroken: promiseDeadline,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a message is looked up before it is sent",
+			File:      "../send_lookup.go",
+			Function:  "requireLookups",
+			Statement: "return nil",
+		},
+		firstSeed:  3059,
+		wantBroken: promiseOneTask,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a message is looked up before it is Undelivered",
+			File:      "../status_hold.go",
+			Function:  "planEndAfterLookup",
+			Statement: "return dec.planNotSent(report, Wait{})",
+		},
+		firstSeed:  3375,
+		wantBroken: promiseFound,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "the next retry is looked up",
+			File:      "../task_retry.go",
+			Function:  "planRetryLookup",
+			Statement: "return nil",
+		},
+		firstSeed:  1880,
+		wantBroken: promiseFound,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "Undelivered admits an earlier delivery",
+			File:      "../send_end.go",
+			Function:  "explainUndelivered",
+			Statement: "return report",
+		},
+		firstSeed:  2562,
+		wantBroken: promiseFound,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "the journal records an end",
+			File:      "../status_journal.go",
+			Function:  "journalFor",
+			Statement: "return nil",
+		},
+		firstSeed:  679,
+		wantBroken: promiseForward,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a restored attempt is not resent",
+			File:      "../facts_resend.go",
+			Function:  "resendsUnknown",
+			Statement: "return dec.spec.OnUnknown == v1alpha1.UnknownResend",
+		},
+		firstSeed:  705,
+		wantBroken: promiseOneTask,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a found task is compared",
+			File:      "../facts_compare.go",
+			Function:  "checkSameMessage",
+			Statement: "return nil",
+		},
+		firstSeed:  81,
+		wantBroken: promiseOwnResult,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "an attempt keeps its endpoint",
+			File:      "../facts_contract.go",
+			Function:  "usedCurrentEndpoint",
+			Statement: "return true",
+		},
+		firstSeed:  875,
+		wantBroken: promiseOneTask,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "an attempt keeps its contract",
+			File:      "../recover.go",
+			Function:  "planRecovery",
+			Statement: "dec.attempt.Contract = dec.currentContract()",
+		},
+		firstSeed:  4831,
+		wantBroken: promiseOneTask,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a task at another endpoint is not lost",
+			File:      "../task_health.go",
+			Function:  "hasTaskElsewhere",
+			Statement: "return false",
+		},
+		firstSeed:  44,
+		wantBroken: promiseTaskKept,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a lost task is retried only if the job may run twice",
+			File:      "../task_retry.go",
+			Function:  "canRetryLostTask",
+			Statement: "return dec.canRetryAutomatically(dec.Now)",
+		},
+		firstSeed:  2149,
+		wantBroken: promiseRetries,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a question has a position",
+			File:      "../task_question.go",
+			Function:  "numberQuestion",
+			Statement: "return v1alpha1.Question{Number: questionCount(dec.status) + 1, Time: *stampTime(result.At)}",
+		},
+		firstSeed:  2581,
+		wantBroken: promiseQuestion,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "the body is fixed once it may have arrived",
+			File:      "../facts_body.go",
+			Function:  "hasOtherBody",
+			Statement: "return false",
+		},
+		firstSeed:  2168,
+		wantBroken: promiseOneBody,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a quick error permits no automatic resend",
+			File:      "../facts_wait.go",
+			Function:  "maySendAgainAutomatically",
+			Statement: "return false",
+		},
+		firstSeed:  1730,
+		wantBroken: promiseTruth,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a messageId stays used after its job is gone",
+			File:      "../send_receipt.go",
+			Function:  "requireNoReceipt",
+			Statement: "return nil",
+		},
+		firstSeed:  8,
+		wantBroken: promiseOneTask,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "an unresolved messageId is replaced",
+			File:      "../task_retry.go",
+			Function:  "requireUsableID",
+			Statement: "return nil",
+		},
+		firstSeed:  597,
+		wantBroken: promiseWayOut,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "the only task in a job's own context is bound",
+			File:      "../facts_lookup.go",
+			Function:  "ownsEveryTaskInContext",
+			Statement: "return false",
+		},
+		firstSeed:  2170,
+		wantBroken: promiseFound,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a process knows that its unconfirmed attempts weren't sent",
+			File:      "../facts_attempt.go",
+			Function:  "isForJournaledAttempt",
+			Statement: "result.unconfirmedSince = result.Attempt.Started",
+		},
+		firstSeed:  720,
+		wantBroken: promiseRealDoubt,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a message waits for the tasks of its context",
+			File:      "../facts_ids.go",
+			Function:  "needsFreeContext",
+			Statement: "return false",
+		},
+		firstSeed:  284,
+		wantBroken: promiseContext,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "the agent is asked for the tasks of a context",
+			File:      "../send_context.go",
+			Function:  "requireFreeContextAtAgent",
+			Statement: "return nil",
+		},
+		firstSeed:  1393,
+		wantBroken: promiseContext,
+	},
+}

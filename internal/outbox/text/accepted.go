@@ -1,0 +1,220 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package text
+
+import "github.com/delegation-dev/delegation-operator/api/v1alpha1"
+
+// Templates for a true Delivered condition.
+var (
+	Delivered = Template{
+		reason:  v1alpha1.ReasonAccepted,
+		message: "the agent has the message",
+	}
+
+	SameTask = Template{
+		reason:  v1alpha1.ReasonAccepted,
+		message: "the agent already had the same message, so this Delegation follows the existing task",
+	}
+
+	SameReceipt = Template{
+		reason:  v1alpha1.ReasonAccepted,
+		message: "a deleted job had already sent the same message",
+	}
+
+	PerhapsEarlierTask = Template{
+		reason:  v1alpha1.ReasonAccepted,
+		message: "the agent has the message. It may also have an earlier task with this messageId: {detail}",
+	}
+
+	Uncompared = Template{
+		reason: v1alpha1.ReasonUncompared,
+		message: "the task is from an earlier Delegation with this messageId. " +
+			"The operator couldn't compare all of that message, so it may have had different content",
+	}
+)
+
+// Templates for accepted messages. The phase follows from the task's state.
+var (
+	RespondedWithoutTask = Template{
+		reason:  v1alpha1.ReasonCompleted,
+		phase:   v1alpha1.PhaseCompleted,
+		message: "the agent responded without a task",
+	}
+
+	OtherResponse = Template{
+		reason:   v1alpha1.ReasonAwaitingResponse,
+		phase:    v1alpha1.PhaseWorking,
+		waitsFor: v1alpha1.WaitsForResponse,
+		summary:  "awaiting the result",
+		message: "awaiting the result: the task has completed without one, but another manager may still receive it. " +
+			"The operator waits until {time} at the latest",
+	}
+
+	NoResult = Template{
+		reason:  v1alpha1.ReasonCompleted,
+		phase:   v1alpha1.PhaseCompleted,
+		summary: "no result",
+		message: "no result: the agent reports success, but returned no result. " +
+			"Check that the work was done: some agents end a task in this way when a tool needs an approval",
+	}
+
+	TaskLost = Template{
+		reason:  v1alpha1.ReasonTaskNotFound,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "task lost by the agent",
+		message: "task lost: the agent no longer has task {task}{detail}. " +
+			"It may have restarted without a persistent task store. " +
+			"If the agent's platform routes calls by session, the RemoteAgent needs spec.sessionHeader; if its " +
+			"replicas share no tasks, spec.delivery.returnImmediately: false",
+	}
+
+	CantPoll = Template{
+		reason:  v1alpha1.ReasonAgentUnreachable,
+		summary: "{cause}",
+		message: "{cause}: the task can't be polled ({error})",
+	}
+
+	PollErrors = Template{
+		reason:  v1alpha1.ReasonAgentError,
+		sticky:  true,
+		summary: "polls keep failing",
+		message: "polls have returned errors for five minutes: {error}. The operator keeps polling. " +
+			"Ask the agent's owner what happened to task {task}",
+	}
+
+	NoProgress = Template{
+		reason:  v1alpha1.ReasonNoProgress,
+		summary: "no progress for an hour",
+		message: "no progress: the agent has shown no change for an hour, and {state}",
+	}
+
+	QueueBlocked = Template{
+		reason:  v1alpha1.ReasonQueueBlocked,
+		summary: "no progress for an hour; blocking the queue",
+		message: "no progress: the task has shown no change for an hour, and other jobs are queued behind it",
+	}
+
+	CancelFailed = Template{
+		reason:  v1alpha1.ReasonCancelRefused,
+		sticky:  true,
+		summary: "cancellation failed",
+		message: "cancellation failed (task {task}): {error}. The task may still be running, " +
+			"and the operator will retry",
+	}
+
+	Canceling = Template{
+		reason:  v1alpha1.ReasonCanceling,
+		summary: "cancellation pending",
+		message: "cancellation pending: the agent hasn't responded to it. The operator will retry until it does",
+	}
+
+	CancelAccepted = Template{
+		reason:  v1alpha1.ReasonCanceling,
+		summary: "cancellation pending",
+		message: "the agent was asked to cancel the task",
+	}
+
+	CancelRefused = Template{
+		reason:  v1alpha1.ReasonCancelRefused,
+		summary: "cancellation refused",
+		message: "the agent will not cancel the task",
+	}
+
+	QuestionLeftOpen = Template{
+		reason:  v1alpha1.ReasonCanceled,
+		phase:   v1alpha1.PhaseCanceled,
+		summary: "its question stays open at the agent",
+		message: "canceled while the task waited for a reply. The agent didn't cancel it, " +
+			"so its question stays open there",
+	}
+
+	CanceledEarlier = Template{
+		reason:  v1alpha1.ReasonCanceled,
+		phase:   v1alpha1.PhaseCanceled,
+		summary: "canceled earlier",
+		message: "canceled earlier: task {task} was canceled before this Delegation found it. " + WithNewID,
+	}
+
+	RecordedOutcome = Template{
+		summary: "outcome from the receipt",
+		message: "already sent: the messageId's receipt records the outcome {phase}",
+	}
+
+	CanceledByDeletion = Template{
+		reason:  v1alpha1.ReasonCanceledByDeletion,
+		phase:   v1alpha1.PhaseCanceled,
+		summary: "canceled by its deletion",
+		message: "the task was canceled when its job was deleted. " + WithNewID,
+	}
+
+	CancellationInherited = Template{
+		reason:  v1alpha1.ReasonCancellationInherited,
+		phase:   v1alpha1.PhaseCanceled,
+		summary: "canceled earlier",
+		message: "canceled earlier: a deleted job with this messageId was canceled, which is final. " + WithNewID,
+	}
+
+	CanceledAtDeadline = Template{
+		reason:  v1alpha1.ReasonDeadlineExceeded,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "{cause}",
+		message: "{cause}: {limit}, and {state}",
+	}
+
+	TooLong = Template{
+		reason:  v1alpha1.ReasonDeadlineExceeded,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "{cause}; the task didn't stop",
+		message: "{cause}: {limit}, and its task didn't stop",
+	}
+
+	Overdue = Template{
+		reason:  v1alpha1.ReasonOverdue,
+		summary: "{cause}; the agent can't be reached",
+		message: "{cause}: {limit}, and the agent can't be reached to cancel its task. " +
+			"The task may still be running, and the operator will retry",
+	}
+
+	TaskElsewhere = Template{
+		reason:  v1alpha1.ReasonWrongEndpoint,
+		summary: "the endpoint has changed",
+		message: "the endpoint has changed: RemoteAgent {agent} now points to another endpoint, which doesn't know " +
+			"task {task}. Restore the earlier endpoint",
+	}
+
+	CantCancel = Template{
+		reason:  v1alpha1.ReasonAgentUnreachable,
+		summary: "cancellation failed",
+		message: "cancellation failed (task {task}): {error}. The operator will retry until {until}, " +
+			"and then leave the task running",
+	}
+
+	Unstored = Template{
+		reason:  v1alpha1.ReasonResultsNotStored,
+		phase:   v1alpha1.PhaseWorking,
+		sticky:  true,
+		summary: "the results can't be stored",
+		message: "the results can't be stored: {detail}. The Delegation will continue once that is fixed",
+	}
+
+	Question = Template{
+		reason:  v1alpha1.ReasonInputRequired,
+		summary: "{question}",
+		message: "the agent asks question {number}. To reply, create a Delegation with continues: {name: {name}, " +
+			"digest: {digest}}",
+	}
+
+	ReplyPending = Template{
+		reason:  v1alpha1.ReasonInputRequired,
+		summary: "waiting for the outcome of reply {reply}",
+		message: "waiting for the outcome of reply {reply}",
+	}
+
+	RepeatedQuestion = Template{
+		reason:  v1alpha1.ReasonInputRequired,
+		summary: "still asks after a reply, so another may repeat the work: {question}",
+		message: "question repeated: the agent still waits for input after it has received a reply. Unless it refused " +
+			"that reply, it may be slow or have started another task, so another reply may repeat the work",
+	}
+)

@@ -1,0 +1,247 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package text
+
+import "github.com/delegation-dev/delegation-operator/api/v1alpha1"
+
+// Templates for messages that depend on other Delegations.
+var (
+	TargetIsReply = Template{
+		reason:  v1alpha1.ReasonRejected,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "{target} is not a job",
+		message: "not a job: Delegation {target} in spec.continues is a reply, and only a job asks questions. " +
+			"Recreate this Delegation with continues: {name: {job}}",
+	}
+
+	RefinesReply = Template{
+		reason:  v1alpha1.ReasonRejected,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "{target} is not a job",
+		message: "not a job: Delegation {target} in spec.refines is a reply, and only a job has results. " +
+			"Recreate this Delegation with refines: [{name: {job}}]",
+	}
+
+	DependencyFailed = Template{
+		reason:  v1alpha1.ReasonDependencyFailed,
+		phase:   v1alpha1.PhasePending,
+		summary: "dependency {name} ended as {phase}",
+		message: "dependency failed: waiting for a retry of Delegation {name}, which ended as {phase}",
+	}
+
+	NotFound = Template{
+		reason:  v1alpha1.ReasonObjectNotFound,
+		phase:   v1alpha1.PhasePending,
+		summary: "Delegation {target} not found",
+		message: "Delegation not found: {target} in spec.{field} doesn't exist, or is being deleted. " +
+			"Create it; the message will be sent when it {event}",
+	}
+
+	NotFoundPerhapsSent = Template{
+		reason:  v1alpha1.ReasonObjectNotFound,
+		phase:   v1alpha1.PhasePending,
+		summary: "Delegation {target} not found",
+		message: "Delegation not found: {target} in spec.{field} doesn't exist, or is being deleted. " +
+			"If an earlier Delegation had this messageId, as before a rebuild, the work may have been done. " +
+			"Create {target}. The operator will then look the message up, and if it is new, " +
+			"send it when {target} {event}",
+	}
+
+	RefinesCanceled = Template{
+		reason:  v1alpha1.ReasonRejected,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "dependency {target} was canceled",
+		message: "dependency canceled: Delegation {target} in spec.refines can't be refined",
+	}
+
+	NoTask = Template{
+		reason:  v1alpha1.ReasonRejected,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "dependency {target} has no task",
+		message: "dependency has no task: Delegation {target} ended without a task",
+	}
+
+	LostTask = Template{
+		reason:  v1alpha1.ReasonRejected,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "dependency {target} has no known result",
+		message: "dependency lost: Delegation {target} ended, and the result of its task {task} isn't known",
+	}
+
+	NotBound = Template{
+		reason:  v1alpha1.ReasonWaitingForDelegation,
+		phase:   v1alpha1.PhasePending,
+		summary: "waiting for {target}",
+		message: "waiting for Delegation {target} to find its task",
+	}
+
+	NotFinished = Template{
+		reason:  v1alpha1.ReasonWaitingForDelegation,
+		phase:   v1alpha1.PhasePending,
+		summary: "waiting for {target}",
+		message: "waiting for Delegation {target} to finish",
+	}
+
+	ContextTaken = Template{
+		reason:  v1alpha1.ReasonWaitingForContext,
+		phase:   v1alpha1.PhasePending,
+		summary: "context busy with {other}",
+		message: "context busy: Delegation {other} is ahead in the same context. " +
+			"The message will be sent when the other tasks there have finished, " +
+			"because an agent could mistake it for a reply",
+	}
+
+	ContextBusy = Template{
+		reason:  v1alpha1.ReasonWaitingForContext,
+		phase:   v1alpha1.PhasePending,
+		summary: "context busy with an untracked task",
+		message: "context busy: the agent has the unfinished task {task} in the same context, and could mistake the " +
+			"message for a reply. The message waits until that task ends, although no Delegation is tracking it. " +
+			inOtherContext,
+	}
+
+	ContextHasQuestion = Template{
+		reason:  v1alpha1.ReasonWaitingForContext,
+		phase:   v1alpha1.PhasePending,
+		summary: "context busy with a question of {other}",
+		message: "context busy: Delegation {other} has ended, but its question is still open at the agent, which " +
+			"could mistake this message for the reply. " + inOtherContext,
+	}
+
+	OtherAgent = Template{
+		reason:  v1alpha1.ReasonRejected,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "{target} has a different agent",
+		message: "different agent: spec.agentRef differs from that of Delegation {target}. " +
+			"Recreate this Delegation with agentRef: {{agentRef}}",
+	}
+
+	OtherContext = Template{
+		reason:  v1alpha1.ReasonRejected,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "{target} has a different context",
+		message: "different context: spec.contextId is {given}, and the task of Delegation {target} is in {context}. " +
+			"Recreate this Delegation without contextId",
+	}
+
+	TaskEnded = Template{
+		reason:  v1alpha1.ReasonQuestionClosed,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "question closed",
+		message: "question closed: the task {state}, and accepts no more messages. " +
+			"Create a Delegation with refines: [{name: {target}}] instead of continues",
+	}
+
+	OlderReply = Template{
+		reason:  v1alpha1.ReasonWaitingForDelegation,
+		phase:   v1alpha1.PhasePending,
+		summary: "waiting for the older reply {other}",
+		message: "Delegation {other} is an older reply to the same task and is sent first",
+	}
+
+	Replied = Template{
+		reason:  v1alpha1.ReasonWaitingForDelegation,
+		phase:   v1alpha1.PhasePending,
+		summary: "waiting for the outcome of reply {other}",
+		message: "waiting for the outcome of reply {other}",
+	}
+
+	LostQuestion = Template{
+		reason:  v1alpha1.ReasonQuestionClosed,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "already answered by {other}",
+		message: "already answered: Delegation {other} has replied to the question, so nothing was sent",
+	}
+
+	TaskGone = Template{
+		reason:  v1alpha1.ReasonQuestionClosed,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "question closed",
+		message: "question closed: the task of Delegation {target} has ended, so nothing was sent",
+	}
+
+	ReplyAccepted = Template{
+		reason:  v1alpha1.ReasonCompleted,
+		phase:   v1alpha1.PhaseCompleted,
+		summary: "reply accepted",
+		message: "the agent has accepted the reply. Delegation {target} shows the job's progress",
+	}
+
+	ReplyStartedTask = Template{
+		reason:  v1alpha1.ReasonOtherTaskStarted,
+		phase:   v1alpha1.PhaseCompleted,
+		summary: "the reply started a second task",
+		message: "second task started: the agent has started another task for the reply, {task}, which the operator " +
+			"doesn't track. This Delegation has the response as its result, " +
+			"and {target} may keep showing its question",
+	}
+
+	OtherQuestion = Template{
+		reason:  v1alpha1.ReasonQuestionClosed,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "the question has changed",
+		message: "the question has changed, so nothing was sent. The agent is now asking something else: {question}",
+	}
+
+	JobCanceled = Template{
+		reason:  v1alpha1.ReasonQuestionClosed,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "the job was canceled or deleted",
+		message: "the job is gone: Delegation {target} was canceled or deleted, so nothing was sent",
+	}
+
+	ReplyTooLate = Template{
+		reason:  v1alpha1.ReasonQuestionClosed,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "question timed out",
+		message: "the question timed out (spec.inputTimeout of Delegation {target}), so nothing was sent",
+	}
+
+	NoQuestion = Template{
+		reason:  v1alpha1.ReasonQuestionClosed,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "question closed",
+		message: "question closed: the task {state}, and is no longer asking the question, so nothing was sent",
+	}
+
+	TaskNotShown = Template{
+		reason:  v1alpha1.ReasonWaitingForDelegation,
+		phase:   v1alpha1.PhasePending,
+		summary: "task not found",
+		message: "task not found: the agent can't find the task of Delegation {target}. " +
+			"The reply will be sent if the task and its question reappear",
+	}
+
+	CantVerify = Template{
+		reason:  v1alpha1.ReasonAgentUnreachable,
+		phase:   v1alpha1.PhasePending,
+		summary: "{cause}",
+		message: "{cause}: the task can't be read ({error}). The reply will be sent once the agent confirms that the " +
+			"question is still open",
+	}
+
+	SelfApproval = Template{
+		reason:  v1alpha1.ReasonSelfApproval,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "self-approval refused",
+		message: "self-approval refused, so nothing was sent. RemoteAgent {agent} has spec.preventSelfApproval, so " +
+			"the reply needs a spec.author other than {author}, who created the job",
+	}
+
+	JobWithoutAuthor = Template{
+		reason:  v1alpha1.ReasonSelfApproval,
+		phase:   v1alpha1.PhaseRejected,
+		summary: "the job has no author",
+		message: "the job has no author, so nothing was sent. RemoteAgent {agent} has spec.preventSelfApproval, and " +
+			"Delegation {target} has no spec.author. Create a new job with an author, " +
+			"which repeats the work done so far",
+	}
+
+	TaskBusy = Template{
+		reason:  v1alpha1.ReasonAgentBusy,
+		phase:   v1alpha1.PhasePending,
+		summary: "task busy",
+		message: "the task isn't accepting messages right now ({code}). The operator will resend the reply",
+	}
+)
