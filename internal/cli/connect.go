@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/cli/portforward"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
@@ -29,21 +30,21 @@ func (p *plugin) connectToAgent(
 		return nil, fmt.Errorf("RemoteAgent %s isn't ready. To see why: %s", ra.Name, p.prompt.Command("agent describe", ra))
 	}
 
-	forwards, err := p.planPortForwards(ctx, agentURLs(ra)...)
+	routes, err := p.forwarder().Plan(ctx, agentURLs(ra)...)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.confirmConnection(ctx, ra, forwards, plan); err != nil {
+	if err := p.confirmConnection(ctx, ra, routes, plan); err != nil {
 		return nil, err
 	}
 
-	creds, err := p.loadCredentials(ctx, ra, forwards.dial)
+	creds, err := p.loadCredentials(ctx, ra, routes.Dial)
 	if err != nil {
 		return nil, fmt.Errorf("credentials of RemoteAgent %s: %w", ra.Name, err)
 	}
 
 	return agentclient.New(agentclient.Config{
-		Network:       agentclient.Network{TLS: creds.TLS, DialContext: forwards.dial},
+		Network:       agentclient.Network{TLS: creds.TLS, DialContext: routes.Dial},
 		Interface:     *ra.Status.Endpoint,
 		Authorize:     creds.Authorize,
 		Renew:         creds.Renew,
@@ -54,6 +55,16 @@ func (p *plugin) connectToAgent(
 		SessionHeader: string(ra.Spec.SessionHeader),
 		Deduplicates:  true, // sends the idempotency key, for a proxy in front of the agent
 	})
+}
+
+// forwarder returns the means to reach the cluster's Services from this machine.
+func (p *plugin) forwarder() *portforward.Forwarder {
+	return &portforward.Forwarder{
+		Client:     p.client,
+		RESTConfig: p.flags.ToRESTConfig,
+		InCluster:  p.inCluster,
+		OnFailure:  func(message string) { p.note("warning: the port-forward failed: %s", message) },
+	}
 }
 
 // agentURLs returns the addresses that a client of a RemoteAgent contacts.
@@ -91,7 +102,7 @@ func (p *plugin) loadCredentials(
 // The RemoteAgent's author chose these addresses, and the manager's egress policy doesn't protect the user's machine.
 // plan tells the user what the command will send.
 func (p *plugin) confirmConnection(
-	ctx context.Context, ra *v1alpha1.RemoteAgent, forwards portForwards, plan []string,
+	ctx context.Context, ra *v1alpha1.RemoteAgent, routes portforward.Routes, plan []string,
 ) error {
 	endpoint := ra.Status.Endpoint
 
@@ -100,8 +111,8 @@ func (p *plugin) confirmConnection(
 		p.note("  token URL  %s", printableURL(authentication.OAuth2.TokenURL))
 	}
 	p.note("  endpoint   %s (%s %s)", printableURL(endpoint.URL), endpoint.ProtocolBinding, endpoint.ProtocolVersion)
-	for _, forward := range forwards {
-		p.note("It reaches %s through a port-forward to pod %s, port %d.", forward.address, forward.pod, forward.port)
+	for _, route := range routes {
+		p.note("It reaches %s through a port-forward to pod %s, port %d.", route.Address, route.Pod, route.Port)
 	}
 	for _, line := range plan {
 		p.note("%s", line)

@@ -128,7 +128,7 @@ func (p *plugin) printArtifact(ctx context.Context, job *v1alpha1.Delegation, en
 
 // openBucket returns the bucket, with the user's own credentials.
 func (p *plugin) openBucket() *results.Bucket {
-	return results.OpenUserBucket(p.newServiceTransport)
+	return results.OpenUserBucket(p.forwarder().Transport)
 }
 
 // printWarnings prints the caveats about a job's result that the exit code doesn't convey.

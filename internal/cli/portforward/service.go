@@ -1,14 +1,12 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package cli
+package portforward
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
@@ -30,7 +28,7 @@ var (
 )
 
 // findService returns the Service that a URL names, or nil if its host is outside the cluster.
-func (p *plugin) findService(ctx context.Context, u *url.URL) (*corev1.Service, error) {
+func (f *Forwarder) findService(ctx context.Context, u *url.URL) (*corev1.Service, error) {
 	host := strings.ToLower(u.Hostname())
 	if strings.HasSuffix("."+host, ".localhost") {
 		return nil, nil
@@ -47,7 +45,7 @@ func (p *plugin) findService(ctx context.Context, u *url.URL) (*corev1.Service, 
 
 	service := &corev1.Service{}
 	key := client.ObjectKey{Namespace: match[2], Name: match[1]}
-	err := p.client.Get(ctx, key, service)
+	err := f.Client.Get(ctx, key, service)
 
 	switch {
 	case err == nil:
@@ -65,46 +63,4 @@ func (p *plugin) findService(ctx context.Context, u *url.URL) (*corev1.Service, 
 // Service. Few users may read Services in every namespace, so for the others a certificate has to vouch for the host.
 func isExternal(u *url.URL, err error) bool {
 	return apierrors.IsNotFound(err) || (apierrors.IsForbidden(err) && u.Scheme == "https")
-}
-
-// serviceTransport keeps the requests for a Service away from HTTPS_PROXY and, outside the cluster, from the resolver.
-type serviceTransport struct {
-	*plugin
-	internal *http.Transport
-	external *http.Transport
-}
-
-func (p *plugin) newServiceTransport(external *http.Transport) http.RoundTripper {
-	internal := external.Clone()
-	internal.Proxy = nil
-	internal.DialContext = p.dialService
-
-	return serviceTransport{plugin: p, internal: internal, external: external}
-}
-
-// RoundTrip implements http.RoundTripper.
-func (t serviceTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if t.isInternal(req.Context(), req.URL) {
-		return t.internal.RoundTrip(req)
-	}
-	return t.external.RoundTrip(req)
-}
-
-// isInternal reports whether a URL may name a Service. If that can't be determined, dialService returns the error.
-func (t serviceTransport) isInternal(ctx context.Context, u *url.URL) bool {
-	if t.inCluster {
-		return strings.Contains(strings.ToLower(u.Hostname())+".", ".svc.")
-	}
-
-	service, err := t.findService(ctx, u)
-	return service != nil || err != nil
-}
-
-// dialService selects a pod for each connection, because the web UI may outlive one.
-func (p *plugin) dialService(ctx context.Context, network, address string) (net.Conn, error) {
-	forwards, err := p.planPortForwards(ctx, "//"+address)
-	if err != nil {
-		return nil, err
-	}
-	return forwards.dial(ctx, network, address)
 }
