@@ -131,6 +131,14 @@ linters:
           - "!$test"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal/agentpool, desc: the pool imports the client and not the reverse}
+        plugin-parts-know-no-commands:
+          list-mode: lax
+          files:
+          - "**/internal/cli/probe/*.go"
+          - "**/internal/cli/portforward/*.go"
+          deny:
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/cli, desc: the commands import these packages and not the reverse}
+          - {pkg: github.com/spf13/cobra, desc: commands and flags stay in internal/cli}
         leaves-import-only-the-api:
           list-mode: lax
           files:

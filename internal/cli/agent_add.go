@@ -143,8 +143,10 @@ func (a *addAgentCommand) recommendDeduplication(ra *v1alpha1.RemoteAgent) {
 	}
 
 	if status.Endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
-		a.printf("For production, add the pkg/idempotency library to the agent, if you host it. See %sagents.md\n", docsURL)
+		a.printf("For production, add the pkg/idempotency library to the agent, if you host it. See %sagents.md\n",
+			screen.DocsURL)
 		return
 	}
-	a.printf("For production, put dedup-proxy in front of the agent, if you host it. See %sdedup-proxy.md\n", docsURL)
+	a.printf("For production, put dedup-proxy in front of the agent, if you host it. See %sdedup-proxy.md\n",
+		screen.DocsURL)
 }

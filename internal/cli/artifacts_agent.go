@@ -69,7 +69,7 @@ func (a *artifactsCommand) getTask(ctx context.Context, d *v1alpha1.Delegation) 
 	result := agent.With(agentclient.CallOptions{Session: d.Status.Delivery.Session}).GetTask(ctx, d.Status.TaskID)
 	if result.Task == nil {
 		return wire.Result{}, fmt.Errorf("the agent didn't return the task (%s); ask the agent's owner for task %s",
-			describeExchange(result), taskID)
+			screen.CallResult(result), taskID)
 	}
 	if belongsToAnotherJob(result.Task, d) {
 		return wire.Result{}, fmt.Errorf("the agent's task %s now belongs to another job, so nothing was saved", taskID)
@@ -80,7 +80,10 @@ func (a *artifactsCommand) getTask(ctx context.Context, d *v1alpha1.Delegation) 
 // belongsToAnotherJob reports whether a task is in another context than the job, and doesn't contain the job's message.
 // An agent that numbers its tasks may reuse their IDs after a restart.
 func belongsToAnotherJob(task *wire.Task, d *v1alpha1.Delegation) bool {
-	if d.Status.ContextID == "" || !isInOtherContext(task, d.Status.ContextID) {
+	if d.Status.ContextID == "" || task.ContextID == "" {
+		return false
+	}
+	if wire.NormalizeContextID(task.ContextID) == wire.NormalizeContextID(d.Status.ContextID) {
 		return false
 	}
 

@@ -34,6 +34,21 @@ type checkCommand struct {
 	managerTimeout time.Duration
 }
 
+// finding is the answer of one check, with its reason.
+type finding struct{ answer, why string }
+
+// The answers of a finding.
+const (
+	yes     = "yes"
+	no      = "no"
+	unclear = "unclear"
+)
+
+// row returns the finding as a table row.
+func (f finding) row(name string) []string {
+	return []string{name, f.answer, f.why}
+}
+
 func (p *plugin) check() *cobra.Command {
 	k := &checkCommand{plugin: p}
 	c := &cobra.Command{

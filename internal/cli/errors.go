@@ -13,6 +13,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -22,7 +23,7 @@ type exitError state.Code
 func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
 // installAdvice is the remedy if a part of the operator is missing.
-const installAdvice = "ask an administrator to install the operator, as " + docsURL + "install.md describes"
+const installAdvice = "ask an administrator to install the operator, as " + screen.DocsURL + "install.md describes"
 
 // explain adds a remedy to an error of the API server.
 func explain(err error) error {

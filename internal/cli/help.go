@@ -3,8 +3,7 @@
 
 package cli
 
-// docsURL is the directory of the documentation.
-const docsURL = "https://github.com/delegation-dev/delegation-operator/blob/main/docs/"
+import "github.com/delegation-dev/delegation-operator/internal/view/screen"
 
 const rootHelp = `Delegate work to A2A agents, reply to their questions, and fetch their results.
 
@@ -22,7 +21,7 @@ An administrator sets up the following with values of the operator's Helm chart:
   approverPolicy.enabled   only users with the delegation-operator-approver role may reply
   bucket                   large and confidential results are kept in S3
 
-The guides, also for upgrading and uninstalling: ` + docsURL
+The guides, also for upgrading and uninstalling: ` + screen.DocsURL
 
 const rootExample = "" +
 	`  kubectl delegation agent add reviewer https://reviewer.example.com --bearer-from-file token.txt

@@ -5,6 +5,7 @@
 package screen
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,8 +14,12 @@ import (
 
 	"golang.org/x/text/width"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
+
+// DocsURL is the directory of the documentation.
+const DocsURL = "https://github.com/delegation-dev/delegation-operator/blob/main/docs/"
 
 // columnGap separates the columns of a table.
 const columnGap = "  "
@@ -179,6 +184,14 @@ func Size(n int64) string {
 	}
 
 	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+}
+
+// CallResult formats how a call to an agent has ended: its code, and the detail if there is one.
+func CallResult(result wire.Result) string {
+	if result.Detail == "" {
+		return cmp.Or(result.Code, string(result.Outcome))
+	}
+	return result.Code + ", " + textutil.CleanLine(result.Detail)
 }
 
 // Count formats a number with its noun, such as "2 jobs".

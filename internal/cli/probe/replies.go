@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package cli
+package probe
 
 import (
 	"context"
@@ -13,21 +13,24 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
+
+// This file tests whether the agent deduplicates replies.
 
 // testReplies finds a question to reply to. The user's text is sent only once, in a context of its own: an agent could
 // take a copy for the reply to its question.
-func (t *trial) testReplies(ctx context.Context, questionText string) finding {
+func (t *Trial) testReplies(ctx context.Context) finding {
 	result := t.first
-	if questionText != "" {
+	if t.options.QuestionText != "" {
 		to := record.Envelope{MessageID: uuid.NewString()}
 		if t.contextID != "" {
-			to.ContextID = record.GenerateContextID(t.namespace, to.MessageID)
+			to.ContextID = record.GenerateContextID(t.agent.Namespace, to.MessageID)
 		}
 
-		result = t.send(ctx, to, questionText)
+		result = t.send(ctx, to, t.options.QuestionText)
 		if result.Task == nil {
-			return finding{unclear, "not tested, since the --text message created no task: " + describeExchange(result)}
+			return finding{unclear, "not tested, since the --text message created no task: " + screen.CallResult(result)}
 		}
 	}
 
@@ -55,11 +58,11 @@ func asksInPlainText(task *wire.Task) bool {
 }
 
 // replyTwice sends the copy of a reply when it could do harm: after the task has moved on.
-func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
+func (t *Trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 	to := record.Envelope{MessageID: uuid.NewString(), ContextID: asking.ContextID, TaskID: asking.ID}
-	result := t.send(ctx, to, probeReply)
+	result := t.send(ctx, to, replyText)
 	if result.Outcome != wire.Accepted {
-		return finding{unclear, "the agent didn't accept the reply: " + describeExchange(result)}
+		return finding{unclear, "the agent didn't accept the reply: " + screen.CallResult(result)}
 	}
 
 	before := t.awaitPause(ctx, asking.ID)
@@ -68,25 +71,25 @@ func (t *trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 		return finding{unclear, "the reply wasn't resent, since the task neither ended nor asked again in plain text"}
 	}
 
-	again := t.send(ctx, to, probeReply)
+	again := t.send(ctx, to, replyText)
 	after := t.awaitPause(ctx, asking.ID)
-	verdict := assessResentReply(to.MessageID, before, again, after)
-	if verdict.answer != yes || !before.State.Terminal() {
-		return verdict
+	found := assessResentReply(to.MessageID, before, again, after)
+	if found.answer != yes || !before.State.Terminal() {
+		return found
 	}
 
 	// A finished task that ignores every reply hasn't shown that it recognized the copy.
 	to.MessageID = uuid.NewString()
-	control := t.send(ctx, to, probeReply)
+	control := t.send(ctx, to, replyText)
 	if control.Outcome != wire.Refused {
 		return finding{unclear, "the finished task doesn't refuse a new reply either; try a --text that causes two questions"}
 	}
-	return verdict
+	return found
 }
 
 // awaitPause returns the task when it asks or has ended, or nil if neither happens within the timeout.
-func (t *trial) awaitPause(ctx context.Context, id string) (paused *wire.Task) {
-	_ = wait.PollUntilContextTimeout(ctx, probePollInterval, t.timeout, true, func(ctx context.Context) (bool, error) {
+func (t *Trial) awaitPause(ctx context.Context, id string) (paused *wire.Task) {
+	_ = wait.PollUntilContextTimeout(ctx, pollInterval, t.options.Timeout, true, func(ctx context.Context) (bool, error) {
 		task := t.getTask(ctx, id).Task
 		if task != nil && (task.State.Interrupted() || task.State.Terminal()) {
 			paused = task

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package cli
+package probe
 
 import (
 	"context"
@@ -12,12 +12,15 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
+
+// This file derives the fields of spec.contract that a verdict proposes, and records them.
 
 // deriveContract returns the fields of spec.contract that the evidence decides. MessageID and Authoritative are
 // promises that no trial can show or replace. What has deduplicated may be a proxy, which the spec would outlast.
@@ -44,24 +47,44 @@ func deriveContract(e evidence, current v1alpha1.Contract, isPromised bool) (c v
 	return c
 }
 
-// printPatch prints the merge patch that records a contract. The printers of -o require it to name its object.
-func (t *probeCommand) printPatch(ra *v1alpha1.RemoteAgent, c v1alpha1.Contract) error {
-	contract, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&c)
+// HasProposal reports whether any finding is certain enough for spec.contract.
+func (v *Verdict) HasProposal() bool {
+	return v.proposal != v1alpha1.Contract{}
+}
+
+// Patch returns the merge patch that records the proposal. The printers of -o require it to name its object.
+func (v *Verdict) Patch() (*unstructured.Unstructured, error) {
+	contract, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&v.proposal)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	patch := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"contract": contract}}}
 	patch.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("RemoteAgent"))
-	patch.SetName(ra.Name)
-	return t.printObject(patch)
+	patch.SetName(v.agent.Name)
+	return patch, nil
 }
 
-// applyContract merges c into spec.contract. The findings hold only for the spec and the endpoint that were probed, but
+// Apply records the proposal in the RemoteAgent. If that succeeds, the verdict describes the new settings.
+func (v *Verdict) Apply(ctx context.Context, cluster client.Client) error {
+	err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		return patchContract(ctx, cluster, v.agent, v.proposal)
+	})
+	if err != nil {
+		return err
+	}
+
+	v.settings = v.settings.with(v.proposal)
+	return nil
+}
+
+// patchContract merges c into spec.contract. The findings hold only for the spec and the endpoint that were probed, but
 // the manager may have updated the rest of the status since.
-func (t *probeCommand) applyContract(ctx context.Context, probed *v1alpha1.RemoteAgent, c v1alpha1.Contract) error {
+func patchContract(
+	ctx context.Context, cluster client.Client, probed *v1alpha1.RemoteAgent, c v1alpha1.Contract,
+) error {
 	current := &v1alpha1.RemoteAgent{}
-	if err := t.client.Get(ctx, client.ObjectKeyFromObject(probed), current); err != nil {
+	if err := cluster.Get(ctx, client.ObjectKeyFromObject(probed), current); err != nil {
 		return err
 	}
 
@@ -77,7 +100,7 @@ func (t *probeCommand) applyContract(ctx context.Context, probed *v1alpha1.Remot
 	if err != nil {
 		return err
 	}
-	return t.client.Patch(ctx, current, client.RawPatch(types.MergePatchType, patch))
+	return cluster.Patch(ctx, current, client.RawPatch(types.MergePatchType, patch))
 }
 
 // promisedRetention returns how long the card or the contract promises to remember a messageId, or 0 if neither does.

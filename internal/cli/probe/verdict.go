@@ -1,53 +1,48 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package cli
+package probe
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-// recoverySettings are the settings of a RemoteAgent that decide what the operator does after a lost response.
-type recoverySettings struct {
-	resends        bool
-	lookup         v1alpha1.LookupMode
-	serverContexts bool
-}
-
-// with returns the settings after the fields of a contract are recorded.
-func (s recoverySettings) with(c v1alpha1.Contract) recoverySettings {
-	if c.Deduplication != nil {
-		s.resends = c.Deduplication.Mode == v1alpha1.DeduplicationMessageID
-	}
-	if c.ContextID != "" {
-		s.serverContexts = c.ContextID == v1alpha1.ContextIDServer
-	}
-	s.lookup = cmp.Or(c.TaskLookup.Mode, s.lookup)
-
-	return s
-}
-
-// verdict combines what the agent did in a trial with what the operator assumes about it.
-type verdict struct {
+// Verdict combines what the agent did in a trial with what the operator assumes about it.
+type Verdict struct {
 	evidence
 	agent    *v1alpha1.RemoteAgent
 	settings recoverySettings
 	proposal v1alpha1.Contract
 }
 
-func newVerdict(ra *v1alpha1.RemoteAgent, e evidence, proposal v1alpha1.Contract) verdict {
+// Verdict returns the verdict on a trial that has run without an error.
+func (t *Trial) Verdict() *Verdict {
+	proposal := deriveContract(t.evidence, t.agent.Spec.Contract, promisedRetention(t.agent) > 0)
+	return newVerdict(t.agent, t.evidence, proposal)
+}
+
+func newVerdict(ra *v1alpha1.RemoteAgent, e evidence, proposal v1alpha1.Contract) *Verdict {
 	defaults := recoverySettings{resends: promisedRetention(ra) > 0, lookup: v1alpha1.LookupBestEffort}
-	return verdict{evidence: e, agent: ra, settings: defaults.with(ra.Spec.Contract), proposal: proposal}
+	return &Verdict{evidence: e, agent: ra, settings: defaults.with(ra.Spec.Contract), proposal: proposal}
+}
+
+// Summary tells what happens after a lost response, why, and what to do next. The commands that it suggests repeat
+// questionText, the trial's --text.
+func (v *Verdict) Summary(prompt state.Prompt, questionText string) string {
+	return fmt.Sprintf("After a lost response, %s.\n%s\nNext: %s",
+		v.recovery(), v.reason(), v.nextStep(prompt, questionText))
 }
 
 // recovery describes what happens after a lost response.
-func (v verdict) recovery() string {
+func (v *Verdict) recovery() string {
 	switch {
 	case v.settings.resends && v.repeatsWork():
 		return "the operator resends the message, which may repeat the work"
@@ -66,19 +61,19 @@ func (v verdict) recovery() string {
 }
 
 // recoversByContext is true if the operator follows the only task in a job's own context.
-func (v verdict) recoversByContext() bool {
+func (v *Verdict) recoversByContext() bool {
 	ownsContexts := !v.settings.serverContexts && !v.agent.IsShared()
 	return ownsContexts && v.settings.lookup != v1alpha1.LookupNone && v.isFoundByContext()
 }
 
 // trustsIncompleteListing is true if the lookup counts as authoritative, although it has missed the probe's message.
 // The operator never resends after a lookup that it knows to be partial.
-func (v verdict) trustsIncompleteListing() bool {
+func (v *Verdict) trustsIncompleteListing() bool {
 	return v.settings.lookup == v1alpha1.LookupAuthoritative && v.lookup.Outcome == wire.Absent && !v.lookup.IsPartial()
 }
 
 // reason describes what the trial has shown about deduplication.
-func (v verdict) reason() string {
+func (v *Verdict) reason() string {
 	first := assessDeduplication(v.evidence).answer
 
 	switch {
@@ -95,7 +90,7 @@ func (v verdict) reason() string {
 }
 
 // nextStep returns the most urgent thing to do. questionText is the trial's --text.
-func (v verdict) nextStep(prompt state.Prompt, questionText string) string {
+func (v *Verdict) nextStep(prompt state.Prompt, questionText string) string {
 	probe := prompt.Command("agent probe", v.agent)
 	if questionText != "" {
 		probe += " --text " + state.QuoteForShell(questionText)
@@ -133,5 +128,25 @@ func adviseDeduplication(ra *v1alpha1.RemoteAgent) string {
 	if ra.Status.Endpoint.ProtocolBinding == string(a2a.TransportProtocolGRPC) {
 		return "add the pkg/idempotency library to the agent. dedup-proxy doesn't speak gRPC."
 	}
-	return "put dedup-proxy in front of the agent, if you host it. See " + docsURL + "dedup-proxy.md"
+	return "put dedup-proxy in front of the agent, if you host it. See " + screen.DocsURL + "dedup-proxy.md"
+}
+
+// recoverySettings are the settings of a RemoteAgent that decide what the operator does after a lost response.
+type recoverySettings struct {
+	resends        bool
+	lookup         v1alpha1.LookupMode
+	serverContexts bool
+}
+
+// with returns the settings after the fields of a contract are recorded.
+func (s recoverySettings) with(c v1alpha1.Contract) recoverySettings {
+	if c.Deduplication != nil {
+		s.resends = c.Deduplication.Mode == v1alpha1.DeduplicationMessageID
+	}
+	if c.ContextID != "" {
+		s.serverContexts = c.ContextID == v1alpha1.ContextIDServer
+	}
+	s.lookup = cmp.Or(c.TaskLookup.Mode, s.lookup)
+
+	return s
 }

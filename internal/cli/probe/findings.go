@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package cli
+package probe
 
 import (
 	"cmp"
@@ -12,8 +12,10 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/textutil"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
+
+// This file derives the findings from the responses that a trial has collected.
 
 // evidence holds the agent's responses to a probe.
 type evidence struct {
@@ -58,7 +60,7 @@ func (e evidence) repeatsWork() bool {
 	return assessDeduplication(e).answer == no || e.replies.answer == no
 }
 
-// finding is the answer to one question of agent probe or check, with its reason.
+// finding is the answer to one question about the agent, with its reason.
 type finding struct{ answer, why string }
 
 // The answers of a finding.
@@ -67,11 +69,6 @@ const (
 	no      = "no"
 	unclear = "unclear"
 )
-
-// row returns the finding as a table row.
-func (f finding) row(question string) []string {
-	return []string{question, f.answer, f.why}
-}
 
 func assessDeduplication(e evidence) finding {
 	first := e.first.Task
@@ -95,9 +92,9 @@ func assessDeduplication(e evidence) finding {
 	case e.first.DirectMessage != nil || e.second.DirectMessage != nil:
 		return finding{unclear, "the agent responds without a task, so there are no task ids to compare"}
 	case first == nil && second != nil:
-		return finding{unclear, "there was no usable response to the first attempt: " + describeExchange(e.first)}
+		return finding{unclear, "there was no usable response to the first attempt: " + screen.CallResult(e.first)}
 	}
-	return finding{unclear, "the second attempt returned no task: " + describeExchange(e.second)}
+	return finding{unclear, "the second attempt returned no task: " + screen.CallResult(e.second)}
 }
 
 // hasStartedOver reports whether a task that had ended is running again, or has another history of the same length.
@@ -143,7 +140,7 @@ func assessContext(e evidence) finding {
 	case replaced:
 		return finding{no, "the agent replaced the contextId with its own"}
 	case refusal != nil && accepted:
-		return finding{no, "the agent accepted the message only without a contextId: " + describeExchange(*refusal)}
+		return finding{no, "the agent accepted the message only without a contextId: " + screen.CallResult(*refusal)}
 	case task == nil || task.ContextID == "":
 		return finding{unclear, "no task shows a contextId"}
 	}
@@ -157,9 +154,9 @@ func assessLookup(e evidence) finding {
 	case e.lookup.Outcome == wire.Accepted:
 		return finding{yes, "ListTasks shows the message"}
 	case e.isListingRefused():
-		return finding{no, "the agent lists no tasks to this caller: " + describeExchange(e.lookup)}
+		return finding{no, "the agent lists no tasks to this caller: " + screen.CallResult(e.lookup)}
 	case e.lookup.Outcome != wire.Absent:
-		return finding{unclear, "the tasks could not be listed: " + describeExchange(e.lookup)}
+		return finding{unclear, "the tasks could not be listed: " + screen.CallResult(e.lookup)}
 	case e.first.Task == nil && e.second.Task == nil:
 		return finding{unclear, "there was no task to look for"}
 	case e.isFoundByContext():
@@ -206,9 +203,9 @@ func assessResentReply(messageID string, before *wire.Task, again wire.Result, a
 
 	switch {
 	case again.Outcome == wire.Refused:
-		return finding{no, "the agent refused a resent reply instead of recognizing it: " + describeExchange(again)}
+		return finding{no, "the agent refused a resent reply instead of recognizing it: " + screen.CallResult(again)}
 	case again.Outcome != wire.Accepted:
-		return finding{unclear, "there was no usable response to the resent reply: " + describeExchange(again)}
+		return finding{unclear, "there was no usable response to the resent reply: " + screen.CallResult(again)}
 	case after == nil:
 		return finding{unclear, "the task couldn't be compared after the reply was resent"}
 	case storedAgain, after.State != before.State, after.Message != before.Message:
@@ -217,11 +214,4 @@ func assessResentReply(messageID string, before *wire.Task, again wire.Result, a
 		return finding{unclear, "the task doesn't show whether it treated the resent reply as a new one"}
 	}
 	return finding{yes, "the resent reply was accepted and had no effect"}
-}
-
-func describeExchange(result wire.Result) string {
-	if result.Detail == "" {
-		return cmp.Or(result.Code, string(result.Outcome))
-	}
-	return result.Code + ", " + textutil.CleanLine(result.Detail)
 }

@@ -9,21 +9,20 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/cli/probe"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
 
 // defaultProbeTimeout is how long the probe waits for each response or question.
 const defaultProbeTimeout = 30 * time.Second
 
-// probeCommand is kubectl delegation agent probe. Its findings are evidence, not a promise by the agent's owner.
+// probeCommand is kubectl delegation agent probe.
 type probeCommand struct {
 	*plugin
-	apply bool
-	// questionText is a message that makes the agent ask a question; empty for none.
-	questionText string
-	callTimeout  time.Duration
+	apply   bool
+	options probe.Options
 }
 
 func (p *plugin) probeAgent() *cobra.Command {
@@ -48,15 +47,16 @@ holds its response. -o yaml prints the patch that --apply would make, and the ve
 
 	c.Flags().BoolVarP(&p.yes, "yes", "y", false, "don't ask for confirmation")
 	c.Flags().BoolVar(&t.apply, "apply", false, "write the findings into spec.contract")
-	c.Flags().StringVar(&t.questionText, "text", "",
+	c.Flags().StringVar(&t.options.QuestionText, "text", "",
 		"a harmless message that makes the agent ask a question, to test replies; it is sent once")
-	c.Flags().DurationVar(&t.callTimeout, "timeout", defaultProbeTimeout, "how long to wait for each response or question")
+	c.Flags().DurationVar(&t.options.Timeout, "timeout", defaultProbeTimeout,
+		"how long to wait for each response or question")
 	p.bindReport(c)
 	return c
 }
 
 func (t *probeCommand) run(ctx context.Context, args []string) error {
-	if t.callTimeout <= 0 {
+	if t.options.Timeout <= 0 {
 		return errors.New("--timeout must be positive")
 	}
 
@@ -65,55 +65,83 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	trial := newTrial(ra.Namespace, t.callTimeout)
+	trial := probe.NewTrial(ra, t.options)
 	agent, err := t.connectToAgent(ctx, ra, t.plan(trial)...)
 	if err != nil {
 		return err
 	}
 	defer agent.Close()
 
-	trial.attach(agent, *ra.Status.Endpoint)
-	err = trial.run(ctx, t.questionText)
+	err = trial.Run(ctx, agent)
 	t.cancelTasks(context.WithoutCancel(ctx), trial) // also after an interrupt
 	if err != nil {
 		return err
 	}
 
-	return t.report(ctx, ra, trial.evidence)
+	return t.report(ctx, ra, trial.Verdict())
 }
 
 // plan describes what the probe will send, for a user who has yet to agree or wants the details.
-func (t *probeCommand) plan(trial *trial) []string {
+func (t *probeCommand) plan(trial *probe.Trial) []string {
 	if t.yes && !t.wide {
 		return nil
 	}
-
-	lines := []string{
-		"It sends one message twice:",
-		"  message    " + probeText,
-		"  messageId  " + trial.messageID,
-		"  contextId  " + trial.contextID,
-	}
-	if t.questionText != "" {
-		lines = append(lines, "If the agent deduplicates it, this is sent once, and the agent may act on it: "+t.questionText)
-	}
-
-	return append(lines,
-		"A question in plain text may get this reply: "+probeReply,
-		"The agent may start a few tasks. The probe tries to cancel them afterwards.",
-	)
+	return trial.Plan()
 }
 
 // cancelTasks cancels the tasks of a trial, and names those that may still run. With -o wide, it names all.
-func (t *probeCommand) cancelTasks(ctx context.Context, trial *trial) {
-	if trial.tasks.Len() == 0 {
-		t.note("The agent reported no task for message %s.", trial.messageID)
+func (t *probeCommand) cancelTasks(ctx context.Context, trial *probe.Trial) {
+	ids := trial.TaskIDs()
+	if len(ids) == 0 {
+		t.note("The agent reported no task for message %s.", trial.MessageID())
 	}
 
-	for _, id := range sets.List(trial.tasks) {
-		outcome, ended := trial.cancelTask(ctx, id)
+	for _, id := range ids {
+		outcome, ended := trial.CancelTask(ctx, id)
 		if !ended || t.wide {
 			t.note("Task %s was created; %s.", screen.Line(id, 200), outcome)
 		}
 	}
+}
+
+// report records the findings if the user asked for that, and prints the verdict for the settings that then apply.
+func (t *probeCommand) report(ctx context.Context, ra *v1alpha1.RemoteAgent, verdict *probe.Verdict) error {
+	if !t.apply {
+		return t.printVerdict(verdict)
+	}
+	if !verdict.HasProposal() {
+		t.note("warning: no finding is certain enough for spec.contract")
+		return t.printVerdict(verdict)
+	}
+
+	if err := verdict.Apply(ctx, t.client); err != nil {
+		return errors.Join(err, t.printVerdict(verdict))
+	}
+
+	err := t.printVerdict(verdict)
+	t.note("remoteagent.%s/%s patched", v1alpha1.GroupVersion.Group, ra.Name)
+	return err
+}
+
+// printVerdict prints the verdict and the next step, followed by what -o asks for.
+func (t *probeCommand) printVerdict(verdict *probe.Verdict) error {
+	summary := verdict.Summary(t.prompt, t.options.QuestionText)
+	if t.isForProgram() {
+		t.note("%s", summary)
+		return t.printPatch(verdict)
+	}
+
+	t.printf("%s\n", summary)
+	if t.wide {
+		t.printf("\n%s", verdict.Details())
+	}
+	return nil
+}
+
+func (t *probeCommand) printPatch(verdict *probe.Verdict) error {
+	patch, err := verdict.Patch()
+	if err != nil {
+		return err
+	}
+	return t.printObject(patch)
 }

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package cli
+package probe
 
 import (
 	"testing"
@@ -18,22 +18,22 @@ import (
 // By default, the agent passes every trial, and its RemoteAgent promises nothing.
 func TestVerdictDescribesTheSettingsInForce(t *testing.T) {
 	cases := map[string]struct {
-		given        func(*verdict)
+		given        func(*Verdict)
 		wantRecovery string
 		wantNext     string
 	}{
 		"deduplication has no effect until the owner's promise is recorded": {
-			given:        func(*verdict) {},
+			given:        func(*Verdict) {},
 			wantRecovery: "tries to look the task up",
 			wantNext:     "--deduplicates-for",
 		},
 		"a recorded promise needs no change": {
-			given:        func(v *verdict) { v.settings.resends = true },
+			given:        func(v *Verdict) { v.settings.resends = true },
 			wantRecovery: "relies on the agent to deduplicate",
 			wantNext:     "needs no change",
 		},
 		"a card's promise needs no contract, however short it is": {
-			given: func(v *verdict) {
+			given: func(v *Verdict) {
 				v.settings.resends = true
 				v.agent.Status.Deduplication = &v1alpha1.DeduplicationStatus{
 					Mode:      v1alpha1.DeduplicationMessageID,
@@ -45,19 +45,19 @@ func TestVerdictDescribesTheSettingsInForce(t *testing.T) {
 			wantNext:     "needs no change",
 		},
 		"the mode None isn't replaced, because it may hide a card's promise": {
-			given: func(v *verdict) {
+			given: func(v *Verdict) {
 				v.agent.Spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationNone}
 			},
 			wantRecovery: "tries to look the task up",
 			wantNext:     "remove spec.contract.deduplication",
 		},
 		"a lookup that is turned off finds nothing": {
-			given:        func(v *verdict) { v.settings.lookup = v1alpha1.LookupNone },
+			given:        func(v *Verdict) { v.settings.lookup = v1alpha1.LookupNone },
 			wantRecovery: "becomes Unknown",
 			wantNext:     "--apply",
 		},
 		"an authoritative lookup that misses the task may repeat the work": {
-			given: func(v *verdict) {
+			given: func(v *Verdict) {
 				v.settings.lookup = v1alpha1.LookupAuthoritative
 				v.second = answered("u", "c")
 				v.lookup = wire.Result{Outcome: wire.Absent}
@@ -80,7 +80,7 @@ func TestVerdictDescribesTheSettingsInForce(t *testing.T) {
 				canList:   true,
 				replies:   finding{answer: yes},
 			}, v1alpha1.Contract{})
-			tc.given(&v)
+			tc.given(v)
 			v.proposal = deriveContract(v.evidence, v.agent.Spec.Contract, v.settings.resends)
 
 			assert.Contains(t, "recovery", v.recovery(), tc.wantRecovery)
@@ -92,27 +92,27 @@ func TestVerdictDescribesTheSettingsInForce(t *testing.T) {
 // By default, the agent is like AG2 1.2: it starts a task for each copy, and lists both without the message.
 func TestVerdictOnAnAgentThatListsTasksWithoutTheirMessages(t *testing.T) {
 	cases := map[string]struct {
-		given        func(*verdict)
+		given        func(*Verdict)
 		wantRecovery string
 	}{
 		"the context identifies the task": {
-			given:        func(*verdict) {},
+			given:        func(*Verdict) {},
 			wantRecovery: "by its context",
 		},
 		"a task that shows another message isn't followed": {
-			given:        func(v *verdict) { v.poll.Task.UserMessages = []wire.UserMessage{{ID: "other"}} },
+			given:        func(v *Verdict) { v.poll.Task.UserMessages = []wire.UserMessage{{ID: "other"}} },
 			wantRecovery: "becomes Unknown",
 		},
 		"a shared agent's task may belong to another namespace": {
-			given:        func(v *verdict) { v.agent.Spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll },
+			given:        func(v *Verdict) { v.agent.Spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll },
 			wantRecovery: "becomes Unknown",
 		},
 		"a lookup that is turned off finds nothing": {
-			given:        func(v *verdict) { v.settings.lookup = v1alpha1.LookupNone },
+			given:        func(v *Verdict) { v.settings.lookup = v1alpha1.LookupNone },
 			wantRecovery: "becomes Unknown",
 		},
 		"without a context of its own, even an authoritative lookup decides nothing": {
-			given: func(v *verdict) {
+			given: func(v *Verdict) {
 				v.settings.serverContexts = true
 				v.settings.lookup = v1alpha1.LookupAuthoritative
 			},
@@ -131,7 +131,7 @@ func TestVerdictOnAnAgentThatListsTasksWithoutTheirMessages(t *testing.T) {
 				lookup:    wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing, CandidateTaskIDs: []string{"t", "u"}},
 				canList:   true,
 			}, v1alpha1.Contract{})
-			tc.given(&v)
+			tc.given(v)
 
 			assert.Contains(t, "recovery", v.recovery(), tc.wantRecovery)
 		})

@@ -1,0 +1,183 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+// Package probe tests how an agent treats a repeated message, for kubectl delegation agent probe. Its findings are
+// evidence, not a promise by the agent's owner.
+//
+// A [Trial] calls the agent and collects its responses. Its [Verdict] tells what the operator would do after a lost
+// response, and proposes fields for spec.contract. The package returns texts, and prints nothing.
+package probe
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/google/uuid"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+)
+
+const (
+	messageText = "This is a test of the connection, sent by kubectl delegation agent probe. " +
+		"Please do nothing; the task will be canceled."
+	replyText = "No. This is only a test; do nothing."
+	// clockSkew is how far the agent's clock may be behind, as for the operator.
+	clockSkew = 5 * time.Minute
+	// pollInterval is the time between polls of a task that may ask a question.
+	pollInterval = 250 * time.Millisecond
+)
+
+// retryBackoff repeats lookups and cancellations. Some agents list a task late, or can't cancel it while it starts.
+var retryBackoff = wait.Backoff{Steps: 5, Duration: time.Second}
+
+// Trial makes the calls of a probe, and collects the evidence.
+type Trial struct {
+	evidence
+	agent   *v1alpha1.RemoteAgent
+	options Options
+	client  *agentclient.Client
+	// tasks holds the IDs of all tasks that the probe has created.
+	tasks sets.Set[string]
+}
+
+// Options configure a trial.
+type Options struct {
+	// QuestionText is a message that makes the agent ask a question; empty for none.
+	QuestionText string
+	// Timeout is how long the trial waits for each response or question. It must be positive.
+	Timeout time.Duration
+}
+
+// NewTrial prepares a trial, and sends nothing. Its ids have the same form as the operator's, because some agents
+// accept no others.
+func NewTrial(ra *v1alpha1.RemoteAgent, options Options) *Trial {
+	t := &Trial{agent: ra, options: options, tasks: sets.New[string]()}
+	t.messageID = uuid.NewString()
+	t.contextID = record.GenerateContextID(ra.Namespace, t.messageID)
+	return t
+}
+
+// Plan describes what Run will send, line by line.
+func (t *Trial) Plan() []string {
+	lines := []string{
+		"It sends one message twice:",
+		"  message    " + messageText,
+		"  messageId  " + t.messageID,
+		"  contextId  " + t.contextID,
+	}
+	if text := t.options.QuestionText; text != "" {
+		lines = append(lines, "If the agent deduplicates it, this is sent once, and the agent may act on it: "+text)
+	}
+
+	return append(lines,
+		"A question in plain text may get this reply: "+replyText,
+		"The agent may start a few tasks. The probe tries to cancel them afterwards.",
+	)
+}
+
+// Run sends the harmless message twice, looks it up, and tests replies. client must be connected to the endpoint in the
+// RemoteAgent's status. Run leaves its tasks for the caller to cancel, also after an error.
+func (t *Trial) Run(ctx context.Context, client *agentclient.Client) error {
+	t.client = client.With(agentclient.CallOptions{Session: record.GenerateSession(t.agent.Namespace, t.contextID)})
+	t.canList = agentclient.CanListTasks(*t.agent.Status.Endpoint)
+
+	if err := t.sendFirstCopy(ctx); err != nil {
+		return err
+	}
+	if t.first.Task != nil {
+		t.shownOnce = countInHistory(t.getTask(ctx, t.first.Task.ID).Task, t.messageID)
+	}
+
+	began := time.Now()
+	t.second = t.sendCopy(ctx)
+	t.secondTook = time.Since(began)
+
+	if task := cmp.Or(t.first.Task, t.second.Task); task != nil {
+		t.poll = t.getTask(ctx, task.ID)
+	}
+	if t.canList {
+		t.lookUp(ctx)
+	}
+
+	t.replies = finding{unclear, "not tested, since first messages aren't known to be deduplicated"}
+	if assessDeduplication(t.evidence).answer == yes {
+		t.replies = t.testReplies(ctx)
+	}
+	return ctx.Err()
+}
+
+// sendFirstCopy sends the harmless message. If the agent doesn't accept the contextId, it starts over without one.
+func (t *Trial) sendFirstCopy(ctx context.Context) error {
+	t.first = t.sendCopy(ctx)
+	if t.first.Outcome == wire.Refused || isInOtherContext(t.first.Task, t.contextID) {
+		t.contextRefusal = new(t.first)
+		t.messageID = uuid.NewString()
+		t.contextID = ""
+		t.first = t.sendCopy(ctx)
+	}
+
+	switch t.first.Outcome {
+	case wire.NotSent, wire.WrongEndpoint, wire.Refused, wire.Unauthorized:
+		return errors.New("the agent didn't accept the message: " + screen.CallResult(t.first))
+	}
+	return nil
+}
+
+func (t *Trial) sendCopy(ctx context.Context) wire.Result {
+	return t.send(ctx, record.Envelope{MessageID: t.messageID, ContextID: t.contextID}, messageText)
+}
+
+// call makes one call within the timeout, and records the tasks in its result.
+func (t *Trial) call(ctx context.Context, f func(context.Context) wire.Result) wire.Result {
+	ctx, cancel := context.WithTimeout(ctx, t.options.Timeout)
+	defer cancel()
+
+	result := f(ctx)
+	t.tasks.Insert(result.OtherTaskIDs...)
+	if result.Task != nil && result.Task.ID != "" {
+		t.tasks.Insert(result.Task.ID)
+	}
+	return result
+}
+
+// send sends a text as the operator would send it for a Delegation.
+func (t *Trial) send(ctx context.Context, to record.Envelope, text string) wire.Result {
+	d := &v1alpha1.Delegation{}
+	d.Spec.Message.Parts = []v1alpha1.Part{{Text: &text}}
+	to.Encoding = record.LatestEncoding
+
+	m, err := message.Build(d, to, nil)
+	if err != nil {
+		return wire.Result{Outcome: wire.NotSent, Code: wire.CodeRequestNotBuilt, Detail: err.Error()}
+	}
+
+	return t.call(ctx, func(ctx context.Context) wire.Result {
+		return t.client.SendWithoutJournal(ctx, time.Now().Add(t.options.Timeout), m.Request)
+	})
+}
+
+func (t *Trial) getTask(ctx context.Context, id string) wire.Result {
+	return t.call(ctx, func(ctx context.Context) wire.Result { return t.client.GetTask(ctx, id) })
+}
+
+// lookUp searches as the operator would after a lost response: in the contextId that was sent, or else by time.
+func (t *Trial) lookUp(ctx context.Context) {
+	query := wire.Query{MessageID: t.messageID, ContextID: t.contextID, OwnsContext: t.contextID != ""}
+	if t.contextID == "" {
+		query.After = time.Now().Add(-2*t.options.Timeout - clockSkew)
+	}
+
+	_ = wait.ExponentialBackoffWithContext(ctx, retryBackoff, func(context.Context) (bool, error) {
+		t.lookup = t.call(ctx, func(ctx context.Context) wire.Result { return t.client.FindTask(ctx, query) })
+		return t.lookup.Outcome != wire.Absent || t.tasks.Len() == 0, nil
+	})
+}
