@@ -81,7 +81,7 @@ linters:
       - name: unused-parameter
       - name: var-declaration
       - name: var-naming
-    # Imports run one way: controllers -> outbox, agentpool -> agentclient, auth -> record -> wire, egress -> api.
+    # Imports run one way: controllers -> outbox, agentpool -> agentclient, auth -> record, decode -> wire, egress -> api.
     depguard:
       rules:
         outbox-is-pure:
@@ -139,6 +139,13 @@ linters:
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal/cli, desc: the commands import these packages and not the reverse}
           - {pkg: github.com/spf13/cobra, desc: commands and flags stay in internal/cli}
+        decode-knows-no-client:
+          list-mode: lax
+          files:
+          - "**/internal/a2a/decode/*.go"
+          deny:
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/a2a/agentclient, desc: the client imports decode and not the reverse}
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/agentpool, desc: decode reads a response and knows nothing else about the agent}
         leaves-import-only-the-api:
           list-mode: lax
           files:

@@ -68,7 +68,7 @@ func (r *Reconciler) supplementFromCard(
 		return checkResult{needsRetry: true, warning: warning}
 	}
 
-	retention := card.RetentionAt(*status.Endpoint)
+	retention := agentclient.RetentionAt(card, *status.Endpoint)
 	status.Card = &card.Status
 	status.Deduplication = deduplication(agent, retention)
 

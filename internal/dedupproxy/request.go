@@ -14,7 +14,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 )
 
 // The methods that the proxy handles, as A2A 1.0 names them.
@@ -213,7 +213,7 @@ func (q *request) parseMessage(params gjson.Result, members *memberReader) error
 	switch {
 	case parts.Get("#").Int() > maxParts:
 		return fmt.Errorf("%w: message.parts must have at most %d parts", errParams, maxParts)
-	case agentclient.CountJSONValues(references)+agentclient.CountJSONValues(parts.Raw) > maxValues:
+	case decode.CountJSONValues(references)+decode.CountJSONValues(parts.Raw) > maxValues:
 		return fmt.Errorf("%w: the message must have at most %d JSON values; send the data as a file", errParams, maxValues)
 	case q.messageID == "", len(q.messageID) > maxKeyBytes: // some agents run a message whose id is missing or a number
 		return fmt.Errorf("%w: message.messageId must be a string of 1 to %d bytes", errParams, maxKeyBytes)

@@ -13,13 +13,13 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/google/uuid"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
@@ -45,15 +45,8 @@ var (
 	ErrCardInvalid = errors.New("invalid card")
 )
 
-// Card is the subset of an agent card (A2A 1.0, section 4.4.1) that the operator uses.
-type Card struct {
-	// Status is the user-visible summary. Its strings are truncated and free of control characters.
-	Status v1alpha1.CardStatus
-	// Interfaces are the advertised interfaces, not yet validated. Use SelectInterface to pick a usable one.
-	Interfaces []v1alpha1.AgentInterface
-	// Retention is how long the agent remembers a messageId, or zero if the card doesn't advertise deduplication.
-	Retention time.Duration
-}
+// Card is the subset of an agent card that the operator uses.
+type Card = decode.Card
 
 // VerifyFunc verifies a card exactly as it was served, and returns the document to use in its place.
 type VerifyFunc func(document []byte) ([]byte, error)
@@ -176,7 +169,7 @@ func (r *cardReader) read(ctx context.Context, cardURL *url.URL) (*Card, error) 
 		}
 	}
 
-	card, err := decodeCard(redactCard(document, r.secrets.list(minSecret), r.ra.Spec.CardURL))
+	card, err := decode.AgentCard(redactCard(document, r.secrets.list(minSecret), r.ra.Spec.CardURL))
 	if err != nil {
 		return nil, invalidCardError(publicURL, err)
 	}
@@ -270,7 +263,7 @@ func (r *cardReader) request(ctx context.Context, fetcher *egress.Fetcher, cardU
 
 // validateCard returns an error if the document doesn't look like an agent card.
 func validateCard(document []byte) error {
-	card, err := decodeCard(document)
+	card, err := decode.AgentCard(document)
 	if err != nil {
 		return err
 	}

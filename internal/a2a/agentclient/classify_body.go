@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -58,28 +59,28 @@ func parseBody(req *request, resp response) parsedBody {
 		return parseNonJSON(resp)
 	}
 
-	envelope := asObject(value)
-	errorMember := envelope.get("error")
+	envelope := decode.AsObject(value)
+	errorMember := envelope.Get("error")
 	if answersOtherRequest(envelope, req) {
 		return parseOtherResponse(req, resp.status, errorMember)
 	}
 
-	hasError := len(asObject(errorMember)) > 0 || errorMember.Type == gjson.String
+	hasError := len(decode.AsObject(errorMember)) > 0 || errorMember.Type == gjson.String
 	// An empty object is a valid payload only outside JSON-RPC.
 	isBarePayload := value.IsObject() && (len(envelope) > 0 || req.id == "")
 
 	switch {
-	case hasError && envelope.has("result"):
+	case hasError && envelope.Has("result"):
 		return parsedBody{}
 	case hasError:
 		return parseError(req, resp.status, errorMember)
-	case envelope.has("result"):
-		return parsedBody{payload: envelope.get("result")}
-	case envelope.has("jsonrpc"):
+	case envelope.Has("result"):
+		return parsedBody{payload: envelope.Get("result")}
+	case envelope.Has("jsonrpc"):
 		return parsedBody{}
 
 	// The body has no envelope.
-	case isSuccessStatus(resp.status) && isBarePayload, findObject(value, isTask) != nil:
+	case isSuccessStatus(resp.status) && isBarePayload, decode.HasTask(value):
 		return parsedBody{payload: value}
 	case resp.status == http.StatusOK:
 		return parsedBody{}
@@ -109,13 +110,13 @@ func parseNonJSON(resp response) parsedBody {
 }
 
 // answersOtherRequest reports whether envelope is a JSON-RPC response with a different id than the request.
-func answersOtherRequest(envelope object, req *request) bool {
-	if req.id == "" || !envelope.has("id") {
+func answersOtherRequest(envelope decode.Object, req *request) bool {
+	if req.id == "" || !envelope.Has("id") {
 		return false
 	}
 
-	isRPCResponse := envelope.has("jsonrpc") || envelope.has("result") || envelope.has("error")
-	return isRPCResponse && envelope.get("id").String() != req.id
+	isRPCResponse := envelope.Has("jsonrpc") || envelope.Has("result") || envelope.Has("error")
+	return isRPCResponse && envelope.Get("id").String() != req.id
 }
 
 // jsonValue parses the body. An oversized body was truncated, and is parsed as far as it goes.
@@ -127,7 +128,7 @@ func (r *response) jsonValue() (gjson.Result, error) {
 		return gjson.Parse(r.body), nil
 	}
 
-	return parseJSON(r.body)
+	return decode.ParseJSON(r.body)
 }
 
 // isEventStream reports whether the body holds server-sent events. Some agents stream even when asked for a single
@@ -139,19 +140,17 @@ func (r *response) isEventStream() bool {
 // selectEvent returns the event that stands for a whole stream: the last one with a task, or else the last one with a
 // message, or else the first. An error that follows other events doesn't prove that the request was refused.
 func selectEvent(stream string) (gjson.Result, error) {
-	isMessage := func(o object) bool { return isAgentMessage(o, "") }
-
 	var first, lastMessage, lastTask gjson.Result
 	for data := range scanEvents(strings.NewReader(stream), len(stream)+1) {
-		event, err := parseJSON(data)
+		event, err := decode.ParseJSON(data)
 		if err != nil {
 			continue
 		}
 
 		switch {
-		case findObject(event, isTask) != nil:
+		case decode.HasTask(event):
 			lastTask = event
-		case findObject(event, isMessage) != nil:
+		case decode.HasAgentMessage(event):
 			lastMessage = event
 		case !first.Exists():
 			first = event
@@ -164,5 +163,5 @@ func selectEvent(stream string) (gjson.Result, error) {
 		}
 	}
 
-	return gjson.Result{}, errNotJSON
+	return gjson.Result{}, decode.ErrNotJSON
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -82,15 +83,15 @@ var protocolErrors = []protocolError{
 // parseError parses an error in JSON-RPC or AIP-193 format. If it isn't a protocol error, the err field of the result
 // is nil, and the HTTP status determines the outcome.
 func parseError(req *request, status int, value gjson.Result) parsedBody {
-	members := asObject(value)
+	members := decode.AsObject(value)
 
 	var details errorDetails
-	details.add(members.get("data"))
-	details.add(members.get("details"))
+	details.add(members.Get("data"))
+	details.add(members.Get("details"))
 
 	body := parsedBody{
 		text:       serverErrorText(value),
-		rpcCode:    members.get("code").Int(),
+		rpcCode:    members.Get("code").Int(),
 		retryDelay: details.retryDelay,
 	}
 
@@ -132,10 +133,10 @@ func hidesLostTask(req *request, body parsedBody) bool {
 
 // serverErrorText returns the human-readable text of an error in the format of A2A, FastAPI or RFC 9457.
 func serverErrorText(value gjson.Result) string {
-	members := asObject(value)
-	firstInvalidField := members.get("detail").Get("0.msg").Str
+	members := decode.AsObject(value)
+	firstInvalidField := members.Get("detail").Get("0.msg").Str
 
-	return cmp.Or(value.Str, members.text("message"), members.text("detail"), firstInvalidField, members.text("title"))
+	return cmp.Or(value.Str, members.Text("message"), members.Text("detail"), firstInvalidField, members.Text("title"))
 }
 
 // identifyError returns the JSON-RPC or A2A error that the code or a reason names, or nil if there is none.
@@ -211,43 +212,46 @@ type errorDetails struct {
 	retryDelay time.Duration
 }
 
+// maxErrorDetails limits how many entries of a list of details are read.
+const maxErrorDetails = 1000
+
 // add merges a list of details, or a single one, into d.
 func (d *errorDetails) add(value gjson.Result) {
 	count := 0
-	object{"details": value}.forEach("details", func(detail gjson.Result) bool {
-		d.addOne(asObject(detail))
+	decode.Object{"details": value}.ForEach("details", func(detail gjson.Result) bool {
+		d.addOne(decode.AsObject(detail))
 		count++
-		return count < maxMembers
+		return count < maxErrorDetails
 	})
 }
 
-func (d *errorDetails) addOne(detail object) {
-	if inner := detail.object("value"); inner != nil {
+func (d *errorDetails) addOne(detail decode.Object) {
+	if inner := detail.Object("value"); inner != nil {
 		detail = inner // a google.protobuf.Struct
 	}
 
-	reason := detail.text("reason")
-	if detail.text("domain") == a2a.ProtocolDomain {
+	reason := detail.Text("reason")
+	if detail.Text("domain") == a2a.ProtocolDomain {
 		d.reasons = append(d.reasons, reason)
 		d.fromA2A = true
 	} else if strings.HasPrefix(reason, dedupReasonPrefix) {
 		d.reasons = append(d.reasons, reason)
 	}
 
-	metadata := detail.object("metadata")
-	if id := metadata.text("messageId"); id != "" {
+	metadata := detail.Object("metadata")
+	if id := metadata.Text("messageId"); id != "" {
 		d.messageIDs = append(d.messageIDs, id)
 	}
 
-	milliseconds := cmp.Or(metadata.get("retryAfterMs").String(), detail.get("retryAfterMs").String())
-	delayText := cmp.Or(detail.text("retryDelay"), milliseconds+"ms")
+	milliseconds := cmp.Or(metadata.Get("retryAfterMs").String(), detail.Get("retryAfterMs").String())
+	delayText := cmp.Or(detail.Text("retryDelay"), milliseconds+"ms")
 	if delay, err := time.ParseDuration(delayText); err == nil {
 		d.retryDelay = clampRetryAfter(delay)
 		d.temporary = true
 	}
 
 	// This is kagent's reason for a message that may be sent again.
-	if strings.HasSuffix(cmp.Or(metadata.text("reason"), reason), "_SEND_NOT_ACCEPTED") {
+	if strings.HasSuffix(cmp.Or(metadata.Text("reason"), reason), "_SEND_NOT_ACCEPTED") {
 		d.temporary = true
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -60,33 +61,33 @@ func ClassifyForwarded(
 // ForwardedTask returns the id and the state of the task in a response, as far as body contains them. body may be
 // truncated.
 func ForwardedTask(body string) (string, v1alpha1.TaskState) {
-	task := findObject(gjson.Parse(body), isTask)
-	return task.text("id"), decodeState(task.object("status").get("state"))
+	return decode.PeekTask(gjson.Parse(body))
 }
 
 // decodeForwarded extracts the task id or the direct message from a payload.
 func decodeForwarded(payload gjson.Result) (result wire.Result, message string) {
-	members := asObject(payload)
+	members := decode.AsObject(payload)
+	nestedID, _ := decode.PeekTask(payload)
 	taskID := cmp.Or(
-		members.object("task").text("id"),
-		members.object("statusUpdate").text("taskId"),
-		members.object("artifactUpdate").text("taskId"),
-		findObject(payload, isTask).text("id"),
+		members.Object("task").Text("id"),
+		members.Object("statusUpdate").Text("taskId"),
+		members.Object("artifactUpdate").Text("taskId"),
+		nestedID,
 	)
 
 	switch {
 	case taskID != "":
 		return acceptedTaskID(taskID), ""
-	case len(members.object("message")) > 0:
+	case len(members.Object("message")) > 0:
 		// Even a malformed message proves that the agent ran, and no lookup could find it later.
-		return wire.Result{Outcome: wire.Accepted}, members.get("message").Raw
-	case members.text("kind") == "message", members.has("parts"):
+		return wire.Result{Outcome: wire.Accepted}, members.Get("message").Raw
+	case members.Text("kind") == "message", members.Has("parts"):
 		// A2A 0.3 doesn't wrap its results.
 		return wire.Result{Outcome: wire.Accepted}, payload.Raw
-	case members.text("taskId") != "":
-		return acceptedTaskID(members.text("taskId")), ""
+	case members.Text("taskId") != "":
+		return acceptedTaskID(members.Text("taskId")), ""
 	default:
-		return invalidResponseResult(payload), ""
+		return decode.InvalidResult(payload), ""
 	}
 }
 

@@ -6,10 +6,12 @@ package agentclient
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
@@ -166,5 +168,59 @@ func TestParseRetryAfter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			assert.Equal(t, "delay", parseRetryAfter(http.Header{"Retry-After": {tc.header}}, now), tc.want)
 		})
+	}
+}
+
+// FuzzDecode checks that no response causes a panic, and that no task is accepted without an id.
+func FuzzDecode(f *testing.F) {
+	seeds := []string{
+		rpcResult(workingTask),
+		`{"task":` + workingTask + `}`,
+		`{"kind":"message","parts":[{"text":"x"}]}`,
+		`{"error":{"code":-32601,"data":[{"reason":"X"}]}}`,
+		`{"result":{"result":{"task":{"id":"","status":{"state":3}}}}}`,
+		`{"tasks":[{"id":"t"}],"nextPageToken":"x"}`,
+		`{"result":{"id":"t","status":{"state":NaN}`,
+		`{"id":"t","status":{"state":"x","message":{"parts":["a",{"file":{"bytes":"=="}},{"data":null}]}},` +
+			`"artifacts":[{"parts":[{}]}],"history":[{"messageId":1}]}`,
+	}
+	for _, seed := range seeds {
+		f.Add(seed, true, 200)
+		f.Add(seed, false, 400)
+	}
+
+	f.Fuzz(func(t *testing.T, body string, tooLarge bool, status int) {
+		req := &request{id: "1", url: &url.URL{}}
+		resp := response{sent: true, status: status, body: body, tooLarge: tooLarge, header: http.Header{}}
+		payload, classified := classifyResponse(req, resp, time.Now())
+		if classified.Outcome != wire.Accepted {
+			return
+		}
+
+		checkAcceptedTaskIsUsable(t, decode.SendResult(payload, newMessage("").Message))
+		checkAcceptedTaskIsUsable(t, decode.TaskResult(payload, ""))
+
+		tasks, _, page := decode.Page(payload)
+		if page.Outcome != wire.Accepted {
+			return
+		}
+		for _, task := range tasks {
+			if task.ID == "" {
+				t.Errorf("got the listed task %+v, want one with an id", task)
+			}
+		}
+	})
+}
+
+func checkAcceptedTaskIsUsable(t *testing.T, result wire.Result) {
+	t.Helper()
+
+	if result.Outcome != wire.Accepted || result.DirectMessage != nil {
+		return
+	}
+
+	task := result.Task
+	if task == nil || task.ID == "" || task.State == "" {
+		t.Errorf("got the accepted task %+v, want one with an id and a state", task)
 	}
 }

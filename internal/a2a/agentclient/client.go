@@ -4,8 +4,8 @@
 // Package agentclient calls A2A agents.
 //
 // Each method of Client encodes a request (encode.go), sends it over HTTP or gRPC (exchange.go), classifies the
-// response (classify.go) and decodes its result (decode.go). FetchCard and SelectInterface discover the endpoint and
-// the protocol of an agent.
+// response (classify.go) and decodes its result (package decode). FetchCard and SelectInterface discover the endpoint
+// and the protocol of an agent.
 //
 // Responses are parsed leniently but classified strictly: unless a response proves an outcome, it is Ambiguous.
 package agentclient
@@ -24,6 +24,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
@@ -238,7 +239,7 @@ func (c *Client) sendMessage(
 	sent := &a2a.Message{ID: req.Message.ID, TaskID: req.Message.TaskID, ContextID: req.Message.ContextID}
 
 	result := c.send(ctx, encoded, func(payload gjson.Result) wire.Result {
-		return decodeSendResult(payload, sent)
+		return decode.SendResult(payload, sent)
 	})
 	if result.DirectMessage != nil && result.Task != nil {
 		return c.chooseTaskOrMessage(ctx, result)
@@ -367,20 +368,20 @@ func (c *Client) callTask(ctx context.Context, taskID string, params any) wire.R
 	req.taskID = taskID
 
 	result := c.send(ctx, req, func(payload gjson.Result) wire.Result {
-		return decodeTaskResult(payload, taskID)
+		return decode.TaskResult(payload, taskID)
 	})
 
 	return markAbsent(result)
 }
 
 // call makes an idempotent call. params is one of the SDK's request types.
-func (c *Client) call(ctx context.Context, params any, decode decodeFunc) wire.Result {
+func (c *Client) call(ctx context.Context, params any, decodePayload decodeFunc) wire.Result {
 	req, err := c.encode(ctx, params)
 	if err != nil {
 		return classifyEncodingError(err)
 	}
 
-	return c.send(ctx, req, decode)
+	return c.send(ctx, req, decodePayload)
 }
 
 // markAbsent turns TaskNotFound into Absent. It is only for calls that name one task: in response to ListTasks, that

@@ -324,3 +324,24 @@ func isJoinableText(part *a2a.Part) bool {
 	_, isText := part.Content.(a2a.Text)
 	return isText && len(part.Metadata) == 0
 }
+
+// withSingleTextPart returns a message whose first part has all the texts. LangGraph's Agent Server 0.16 turns each
+// text part into a chat message with the same id, which replaces the one before.
+func withSingleTextPart(message *a2a.Message) *a2a.Message {
+	var texts []string
+	var others a2a.ContentParts
+	for _, part := range message.Parts {
+		if _, isText := part.Content.(a2a.Text); isText {
+			texts = append(texts, part.Text())
+		} else {
+			others = append(others, part)
+		}
+	}
+	if len(texts) < 2 {
+		return message
+	}
+
+	joined := *message
+	joined.Parts = slices.Insert(others, 0, a2a.NewTextPart(strings.Join(texts, "\n\n")))
+	return &joined
+}

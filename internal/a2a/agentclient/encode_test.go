@@ -4,6 +4,7 @@
 package agentclient
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -323,6 +324,10 @@ func encodeMessage(t *testing.T, binding func(*Config), request *a2a.SendMessage
 		t.Fatalf("encoding the message: %v", err)
 	}
 
-	body := string(compactJSON(string(encoded.body)))
-	return strings.Replace(body, `"id":"`+encoded.id+`"`, `"id":"1"`, 1)
+	var body bytes.Buffer
+	if err := json.Compact(&body, encoded.body); err != nil {
+		t.Fatalf("compacting the body: %v", err)
+	}
+
+	return strings.Replace(body.String(), `"id":"`+encoded.id+`"`, `"id":"1"`, 1)
 }

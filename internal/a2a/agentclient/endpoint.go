@@ -17,6 +17,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -127,10 +128,10 @@ func replaceLoopback(iface v1alpha1.AgentInterface, cardURL *url.URL) string {
 	return endpoint.String()
 }
 
-// RetentionAt returns the card's Retention for an endpoint from spec.interfaces. It is zero outside the card's base
+// RetentionAt returns a card's Retention for an endpoint from spec.interfaces. It is zero outside the card's base
 // URL, because such an endpoint may bypass the proxy that made the promise.
-func (c *Card) RetentionAt(iface v1alpha1.AgentInterface) time.Duration {
-	cardURL, err := url.Parse(c.Status.URL)
+func RetentionAt(card *Card, iface v1alpha1.AgentInterface) time.Duration {
+	cardURL, err := url.Parse(card.Status.URL)
 	if err != nil {
 		return 0
 	}
@@ -140,7 +141,7 @@ func (c *Card) RetentionAt(iface v1alpha1.AgentInterface) time.Duration {
 		return 0
 	}
 
-	return c.Retention
+	return card.Retention
 }
 
 // isUnderBaseURL reports whether an endpoint is at or below the base URL of a card. Behind a gateway, the other paths
@@ -254,8 +255,8 @@ func validateInterface(iface v1alpha1.AgentInterface) error {
 		return errors.New("A2A 0.3 has no tenants")
 	case strings.Contains(iface.URL+iface.Tenant, redacted), strings.Contains(iface.URL, url.PathEscape(redacted)):
 		return errors.New("it contains a credential, which the status would expose")
-	case len(iface.Tenant) > maxName:
-		return fmt.Errorf("its tenant is longer than %d bytes", maxName)
+	case len(iface.Tenant) > decode.MaxName:
+		return fmt.Errorf("its tenant is longer than %d bytes", decode.MaxName)
 	default:
 		return nil
 	}
@@ -264,7 +265,7 @@ func validateInterface(iface v1alpha1.AgentInterface) error {
 // normalizeBinding returns the API's name for a binding, or "" if it is unknown. An empty name defaults to JSONRPC,
 // as in A2A 0.3.
 func normalizeBinding(name string) string {
-	switch strings.ReplaceAll(normalizeName(name), " ", "") {
+	switch strings.ReplaceAll(decode.NormalizeName(name), " ", "") {
 	case "", "jsonrpc", "jsonrpc2.0":
 		return bindingJSONRPC
 	case "http+json", "http/json", "httpjson", "rest":

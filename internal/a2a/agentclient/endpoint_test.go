@@ -21,6 +21,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
@@ -411,7 +412,7 @@ func FuzzCard(f *testing.F) {
 	agent := &v1alpha1.RemoteAgent{Spec: v1alpha1.RemoteAgentSpec{Authentication: &v1alpha1.Authentication{}}}
 
 	f.Fuzz(func(t *testing.T, document []byte) {
-		card, err := decodeCard(document)
+		card, err := decode.AgentCard(document)
 		if err != nil {
 			return
 		}

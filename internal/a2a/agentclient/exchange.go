@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
@@ -58,7 +59,7 @@ func acceptAnyResult(gjson.Result) wire.Result {
 }
 
 // send sends a request, classifies the response and decodes its payload. Every call goes through it.
-func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (result wire.Result) {
+func (c *Client) send(ctx context.Context, req *request, decodePayload decodeFunc) (result wire.Result) {
 	// A panic on one agent's response must not take down the calls to other agents.
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -89,9 +90,9 @@ func (c *Client) send(ctx context.Context, req *request, decode decodeFunc) (res
 		return result
 	}
 
-	result = decode(payload)
+	result = decodePayload(payload)
 	if resp.tooLarge {
-		return dropPartialResults(result)
+		return decode.DropPartialResults(result)
 	}
 
 	if secrets := c.config.History.list(minSecret); secrets != nil {
@@ -161,7 +162,7 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 		resp.code = wire.CodeAttemptExpired
 	}
 
-	resp.body = withoutPrivateState(resp.body)
+	resp.body = decode.WithoutPrivateState(resp.body)
 	resp.body = redactJSON(resp.body, history.list(minSecret), protocolMembers)
 	resp.credentials = credentials
 	resp.secrets = history.list(minErrorSecret)

@@ -22,6 +22,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
@@ -379,14 +380,6 @@ func sendRequest(t testing.TB, client *Client, request *a2a.SendMessageRequest) 
 	return client.SendMessage(t.Context(), tokenUntil(t, time.Now().Add(testTimeout)), request, SendOptions{})
 }
 
-func textPart(text string) wire.ArtifactPart {
-	return wire.ArtifactPart{MediaType: "text/plain", Text: true, Content: []byte(text)}
-}
-
-func jsonPart(data string) wire.ArtifactPart {
-	return wire.ArtifactPart{MediaType: "application/json", Text: true, Content: []byte(data)}
-}
-
 // firstArtifactContents returns the content of each part of the task's first artifact.
 func firstArtifactContents(t testing.TB, task *wire.Task) []string {
 	t.Helper()
@@ -471,4 +464,15 @@ func allocatedBy(f func()) int {
 	runtime.ReadMemStats(&after)
 
 	return int(after.TotalAlloc - before.TotalAlloc)
+}
+
+func mustDecodeCard(t *testing.T, document string) *Card {
+	t.Helper()
+
+	card, err := decode.AgentCard([]byte(document))
+	if err != nil {
+		t.Fatalf("decoding the card: %v", err)
+	}
+
+	return card
 }

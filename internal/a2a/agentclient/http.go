@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -110,7 +111,7 @@ func (r *response) readBody(ctx context.Context, from io.Reader, budget *respons
 	// A partial body is kept even after an error, because an event stream may hold complete events.
 	text, readErr := readWithinBudget(from, budget)
 
-	body, values := cutAfterValues(text, maxResponseValues)
+	body, values := decode.CutAfterValues(text, maxResponseValues)
 	if values > maxFreeValues {
 		if err := budget.reserve(); err != nil {
 			r.incomplete = cancellationCode(ctx)

@@ -9,11 +9,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
@@ -140,4 +142,83 @@ func trickle(beginning string) agentHandler {
 			_, err = io.WriteString(conn, "x")
 		}
 	}
+}
+
+func TestManySmallElementsTakeLittleMemory(t *testing.T) {
+	elements := strings.Repeat(`{},`, maxResponseValues/2-100) + `{}`
+
+	tests := map[string]struct {
+		members             string
+		wantUnreadArtifacts bool
+	}{
+		"messages":  {members: `"history":[` + elements + `]`},
+		"parts":     {members: `"artifacts":[{"parts":[` + elements + `]}]`, wantUnreadArtifacts: true},
+		"artifacts": {members: `"artifacts":[` + elements + `]`, wantUnreadArtifacts: true},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			client := connect(t, serveBody(t, 200, rpcResult(`{"id":"t-1","status":{"state":"working"},`+tc.members+`}`)))
+			before := liveHeapBytes()
+
+			task := requireTask(t, client.GetTask(t.Context(), "t-1"))
+
+			checkAtMost(t, "more bytes on the heap", liveHeapBytes()-before, 100<<20)
+			assert.Equal(t, "presence of unread artifacts", task.UnreadArtifactCount() > 0, tc.wantUnreadArtifacts)
+		})
+	}
+}
+
+func TestStateOfAnOversizedTask(t *testing.T) {
+	const status = `"status":{"state":"completed"}`
+	artifacts := `"artifacts":[{"artifactId":"a","parts":[{"text":"` + strings.Repeat("x", maxResponseBytes) + `"}]}]`
+
+	tests := map[string]struct {
+		task        string
+		listedTasks string
+		wantOutcome wire.Outcome
+		wantCode    string
+	}{
+		"is read if it precedes the artifacts": {
+			task:        `{"id":"t-1",` + status + `,` + artifacts + `}`,
+			wantOutcome: wire.Accepted,
+		},
+		"is otherwise taken from the listing": {
+			task:        `{"id":"t-1",` + artifacts + `,` + status + `}`,
+			listedTasks: `{"id":"t-1",` + status + `}`,
+			wantOutcome: wire.Accepted,
+		},
+		"is unknown if the task isn't listed either": {
+			task:        `{"id":"t-1",` + artifacts + `,` + status + `}`,
+			wantOutcome: wire.Ambiguous,
+			wantCode:    "ResponseTooLarge",
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			agent := serveMethods(t, map[string]string{
+				"GetTask":   rpcResult(tc.task),
+				"ListTasks": rpcResult(`{"tasks":[` + tc.listedTasks + `]}`),
+			})
+
+			result := connect(t, agent).GetTask(t.Context(), "t-1")
+
+			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
+			if task := result.Task; task != nil {
+				assert.Equal(t, "state", task.State, v1alpha1.TaskStateCompleted)
+				assert.Equal(t, "artifacts", task.Artifacts, nil)
+				assert.Equal(t, "presence of unread artifacts", task.MoreArtifacts > 0, true)
+			}
+		})
+	}
+}
+
+func liveHeapBytes() int {
+	runtime.GC()
+
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+
+	return int(stats.HeapAlloc)
 }

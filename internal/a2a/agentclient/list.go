@@ -7,13 +7,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -22,8 +21,6 @@ const (
 	enoughTasks = 10_000
 	// maxPages is the number of pages after which a listing fails.
 	maxPages = 1000
-	// maxTasksListed bounds the memory for one page. A response of 32 MiB could hold 3 million tasks.
-	maxTasksListed = 100_000
 
 	// listingRefusalTTL is how long optional listings are skipped after the agent has refused to list its tasks.
 	listingRefusalTTL = 10 * time.Minute
@@ -61,7 +58,7 @@ func (c *Client) listTasks(
 
 		listed += len(tasks)
 		stopsEarly := listed >= enoughTasks && nextToken != ""
-		if stopsEarly || listed > maxTasksListed {
+		if stopsEarly || listed > decode.MaxTasksListed {
 			return listingTooLong(), pages
 		}
 
@@ -88,13 +85,13 @@ func listingTooLong() wire.Result {
 func (c *Client) listPage(
 	ctx context.Context, params a2a.ListTasksRequest,
 ) (tasks []wire.Task, nextToken string, result wire.Result) {
-	decode := func(payload gjson.Result) (decoded wire.Result) {
-		tasks, nextToken, decoded = decodePage(payload)
+	readPage := func(payload gjson.Result) (decoded wire.Result) {
+		tasks, nextToken, decoded = decode.Page(payload)
 		return decoded
 	}
 	list := func(historyLength *int) wire.Result {
 		params.HistoryLength = historyLength
-		return c.call(ctx, &params, decode)
+		return c.call(ctx, &params, readPage)
 	}
 	withoutHistory := params.HistoryLength != nil && *params.HistoryLength == 0
 
@@ -130,52 +127,6 @@ func (c *Client) observeListing(result wire.Result) {
 func (c *Client) hasRecentlyRefusedListing() bool {
 	refusedAt := c.listingRefusedAt.Load()
 	return refusedAt != nil && c.config.Now().Sub(*refusedAt) < listingRefusalTTL
-}
-
-// decodePage decodes a ListTasks response (A2A 1.0, section 3.1.4). It is strict, because an empty page is taken as
-// proof that a message is absent.
-func decodePage(payload gjson.Result) (tasks []wire.Task, nextToken string, result wire.Result) {
-	page := pageObject(payload)
-	if page == nil {
-		return nil, "", ambiguous(wire.CodeInvalidResponse, "the response is not a list of tasks")
-	}
-
-	result = wire.Result{Outcome: wire.Accepted}
-	page.forEach("tasks", func(value gjson.Result) bool {
-		task := decodeTask(asObject(value))
-		tasks = append(tasks, task)
-		if task.ID == "" {
-			result = ambiguous(wire.CodeInvalidResponse, "the list contains a task without a usable id")
-			return false
-		}
-		return len(tasks) <= maxTasksListed
-	})
-
-	return tasks, strings.Clone(page.text("nextPageToken")), result
-}
-
-// pageMembers are the normalized member names of a ListTasks response.
-var pageMembers = []string{"tasks", "nextpagetoken", "pagesize", "totalsize"}
-
-// pageObject returns the page in a payload, or nil if there is none.
-func pageObject(payload gjson.Result) object {
-	hasTaskList := func(o object) bool { return o.get("tasks").IsArray() }
-	if page := findObject(payload, hasTaskList); page != nil {
-		return page
-	}
-
-	// An empty page may omit its list. Accept that only if nothing else in the object is unexpected.
-	page := asObject(payload)
-	for name := range page {
-		if !slices.Contains(pageMembers, name) {
-			return nil
-		}
-	}
-	if page.has("tasks") && !hasTaskList(page) {
-		return nil
-	}
-
-	return page
 }
 
 // markLookupUnsupported maps the errors with which agents decline to list tasks to LookupUnsupported.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
@@ -60,7 +61,7 @@ func TestHistoryLength(t *testing.T) {
 }
 
 func TestPageWithTooManyTasksIsIncompleteAndTakesLittleMemory(t *testing.T) {
-	tasks := strings.Repeat(`{"id":"t"},`, 3*maxTasksListed) + `{"id":"t"}`
+	tasks := strings.Repeat(`{"id":"t"},`, 3*decode.MaxTasksListed) + `{"id":"t"}`
 	client := connect(t, serveBody(t, 200, rpcResult(`{"tasks":[`+tasks+`]}`)))
 
 	var result wire.Result

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -98,7 +99,7 @@ func (c *Client) scanListing(ctx context.Context, query wire.Query) (*listingSca
 		params.StatusTimestampAfter = new(query.After.UTC().Truncate(time.Second))
 	}
 
-	inContext := contextMatcher(query.ContextID)
+	inContext := decode.ContextMatcher(query.ContextID)
 	scan := &listingScan{started: c.config.Now(), timestamps: map[string]time.Time{}}
 
 	result, pages := c.listTasks(ctx, params, func(task wire.Task) bool {
@@ -340,7 +341,7 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 //   - Refused with the code LookupUnsupported, if the agent doesn't list tasks for this caller.
 func (c *Client) FindOpenTask(ctx context.Context, query wire.Query) wire.Result {
 	params := a2a.ListTasksRequest{ContextID: query.ContextID, HistoryLength: new(0)}
-	inContext := contextMatcher(query.ContextID)
+	inContext := decode.ContextMatcher(query.ContextID)
 
 	var open []string
 	listed, _ := c.listTasks(ctx, params, func(task wire.Task) bool {
@@ -377,7 +378,7 @@ func (c *Client) ListTasksOf(ctx context.Context, query wire.Query) []wire.Task 
 
 	tasks, _, _ := c.listPage(ctx, a2a.ListTasksRequest{ContextID: query.ContextID})
 
-	inContext := contextMatcher(query.ContextID)
+	inContext := decode.ContextMatcher(query.ContextID)
 	tasks = slices.DeleteFunc(tasks, func(task wire.Task) bool {
 		hasMessage := inContext(task.ContextID) && slices.Contains(task.History, query.MessageID)
 		return !hasMessage || task.HasOtherMessages(query.MessageID)
@@ -427,16 +428,6 @@ func (c *Client) findListedTask(ctx context.Context, taskID string) *wire.Task {
 	})
 
 	return found
-}
-
-// contextMatcher returns a predicate that compares the contextId of a decoded task with id. An agent may return a
-// different spelling than it was sent.
-func contextMatcher(id string) func(contextID string) bool {
-	normalized := wire.NormalizeContextID(storableID(id))
-
-	return func(contextID string) bool {
-		return contextID == id || wire.NormalizeContextID(contextID) == normalized
-	}
 }
 
 // sortUnique sorts a list in place, and returns it without duplicates.

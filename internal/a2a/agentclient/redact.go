@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// maxName is the API's limit for a name, in bytes.
-	maxName = 256
 	// maxQuote is how many bytes of an agent's error text are shown. It leaves room for the rest of a Result's Detail.
 	maxQuote = 768
 

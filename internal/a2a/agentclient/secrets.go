@@ -14,6 +14,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -155,7 +156,7 @@ func redactJSON(text string, secrets, keptMembers []string) string {
 		previous    string
 		previousEnd int
 	)
-	for start, end := range scanStrings(text) {
+	for start, end := range decode.ScanStrings(text) {
 		content := text[start:end]
 		suspect := len(content) >= minSecret && mayContain(content, secrets)
 		skip := !suspect || isValueOf(keptMembers, previous, text[previousEnd:start])
@@ -241,7 +242,7 @@ func isValueOf(members []string, previous, separator string) bool {
 	if strings.Trim(separator, "\" \t\r\n") != ":" {
 		return false
 	}
-	return len(previous) <= maxName && slices.Contains(members, normalizeName(previous))
+	return len(previous) <= decode.MaxName && slices.Contains(members, decode.NormalizeName(previous))
 }
 
 // mayContain cheaply rules out most JSON, which has neither a secret nor an escape that could be part of one.
@@ -291,17 +292,7 @@ func maskAcrossParts(result *wire.Result, secrets []string) {
 	}
 
 	if result.Task != nil {
-		refreshJoinedPreview(result.Task)
-	}
-}
-
-// refreshJoinedPreview rebuilds a preview that was joined from parts before they were masked.
-func refreshJoinedPreview(task *wire.Task) {
-	switch {
-	case task.MessageFromHistory:
-		task.Message = joinedPreview(task.MessageParts)
-	case task.MessageFromResult:
-		task.Message = joinedPreview(lastResultParts(task.Artifacts))
+		decode.RefreshPreview(result.Task)
 	}
 }
 

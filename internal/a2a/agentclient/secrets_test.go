@@ -12,7 +12,9 @@ import (
 	"unsafe"
 
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
+	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
@@ -260,4 +262,24 @@ func checkTaskQuotes(t *testing.T, result wire.Result, want string) {
 	assert.Equal(t, "message", task.Message, want)
 	assert.Equal(t, "artifact", firstArtifactContents(t, task), []string{wantJSON})
 	assert.Equal(t, "metadata", string(task.Metadata), wantJSON)
+}
+
+func TestJoinedPreviewMasksASecretThatSpansFragments(t *testing.T) {
+	fragments := map[string]string{
+		"in the history": `"history":[
+			{"messageId":"a","role":"agent","parts":["Use open-"]},
+			{"messageId":"b","role":"agent","parts":["sesame?"]}]`,
+		"in an artifact": `"artifacts":[{"parts":["Use open-","sesame?"]}],"history":[]`,
+	}
+
+	for name, members := range fragments {
+		t.Run(name, func(t *testing.T) {
+			question := gjson.Parse(`{"id":"t","status":{"state":"input-required"},` + members + `}`)
+			result := wire.Result{Outcome: wire.Accepted, Task: requireTask(t, decode.TaskResult(question, "t"))}
+
+			maskAcrossParts(&result, []string{"open-sesame"})
+
+			assert.Equal(t, "preview", result.Task.Message, "Use ***********?")
+		})
+	}
 }

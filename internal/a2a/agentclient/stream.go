@@ -15,6 +15,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"google.golang.org/grpc"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/sse"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
@@ -94,16 +95,12 @@ func (s *stream) receiveHTTP(req *request, body io.Reader) string {
 			return data
 		}
 
-		if findObject(event, isArtifactUpdate) == nil {
+		if !decode.HasArtifactUpdate(event) {
 			s.notify()
 		}
 	}
 
 	return "{}"
-}
-
-func isArtifactUpdate(event object) bool {
-	return event.has("artifactUpdate") || event.has("artifact")
 }
 
 // receiveGRPC reads events, and returns the status that ended the stream, or nil if it ended cleanly.

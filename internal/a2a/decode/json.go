@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"bytes"
@@ -20,11 +20,12 @@ const maxMembers = 1000
 
 const byteOrderMark = "\uFEFF"
 
-var errNotJSON = errors.New("the body is not JSON")
+// ErrNotJSON indicates that a body can't be parsed.
+var ErrNotJSON = errors.New("the body is not JSON")
 
-// parseJSON parses a response body. It tolerates a byte order mark, and converts the NaN and Infinity literals that
+// ParseJSON parses a response body. It tolerates a byte order mark, and converts the NaN and Infinity literals that
 // Python's json module emits to strings.
-func parseJSON(text string) (gjson.Result, error) {
+func ParseJSON(text string) (gjson.Result, error) {
 	text = strings.TrimPrefix(text, byteOrderMark)
 
 	// Don't use gjson.Valid, whose recursion would overflow the stack on 32 MiB of opening brackets. See
@@ -35,7 +36,7 @@ func parseJSON(text string) (gjson.Result, error) {
 
 	text = quoteNonFinite(text)
 	if !json.Valid([]byte(text)) {
-		return gjson.Result{}, errNotJSON
+		return gjson.Result{}, ErrNotJSON
 	}
 	return gjson.Parse(text), nil
 }
@@ -56,29 +57,29 @@ func quoteNonFinite(text string) string {
 	})
 }
 
-// object is a JSON object received from an agent. Member names are matched ignoring case, underscores and hyphens, so
-// contextId, context_id and ContextID are equivalent. A nil object is valid and has no members.
+// Object is a JSON object received from an agent. Member names are matched ignoring case, underscores and hyphens, so
+// contextId, context_id and ContextID are equivalent. A nil Object is valid and has no members.
 //
 // The values share memory with the response body. Copy any string that outlives the call.
-type object map[string]gjson.Result
+type Object map[string]gjson.Result
 
-// asObject returns the members of a JSON object, or nil if the value has another type.
-func asObject(value gjson.Result) object {
+// AsObject returns the members of a JSON object, or nil if the value has another type.
+func AsObject(value gjson.Result) Object {
 	if !value.IsObject() {
 		return nil
 	}
 
-	members := object{}
+	members := Object{}
 	value.ForEach(func(name, member gjson.Result) bool {
-		members[normalizeName(name.String())] = member
+		members[NormalizeName(name.String())] = member
 		return len(members) < maxMembers
 	})
 
 	return members
 }
 
-// normalizeName lowercases a name and strips its underscores and hyphens.
-func normalizeName(name string) string {
+// NormalizeName lowercases a name and strips its underscores and hyphens.
+func NormalizeName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '_' || r == '-' {
 			return -1
@@ -87,30 +88,30 @@ func normalizeName(name string) string {
 	}, name)
 }
 
-// get returns a member. A missing member has the type gjson.Null.
-func (o object) get(name string) gjson.Result {
-	return o[normalizeName(name)]
+// Get returns a member. A missing member has the type gjson.Null.
+func (o Object) Get(name string) gjson.Result {
+	return o[NormalizeName(name)]
 }
 
-// has reports whether a member exists and is not null.
-func (o object) has(name string) bool {
-	return o.get(name).Type != gjson.Null
+// Has reports whether a member exists and is not null.
+func (o Object) Has(name string) bool {
+	return o.Get(name).Type != gjson.Null
 }
 
-// text returns a string member, or "" if the member is missing or has another type.
-func (o object) text(name string) string {
-	return o.get(name).Str
+// Text returns a string member, or "" if the member is missing or has another type.
+func (o Object) Text(name string) string {
+	return o.Get(name).Str
 }
 
-// object returns an object member, or nil if the member is missing or has another type.
-func (o object) object(name string) object {
-	return asObject(o.get(name))
+// Object returns an object member, or nil if the member is missing or has another type.
+func (o Object) Object(name string) Object {
+	return AsObject(o.Get(name))
 }
 
-// forEach calls visit for each element of an array member until visit returns false. Any other non-null value is
+// ForEach calls visit for each element of an array member until visit returns false. Any other non-null value is
 // treated as an array of one element.
-func (o object) forEach(name string, visit func(element gjson.Result) bool) {
-	member := o.get(name)
+func (o Object) ForEach(name string, visit func(element gjson.Result) bool) {
+	member := o.Get(name)
 	if member.Type == gjson.Null {
 		return
 	}
@@ -123,14 +124,14 @@ func (o object) forEach(name string, visit func(element gjson.Result) bool) {
 }
 
 // lastObject returns the last element of an array member, or nil if there is none or it is not an object.
-func (o object) lastObject(name string) object {
+func (o Object) lastObject(name string) Object {
 	var last gjson.Result
-	o.forEach(name, func(element gjson.Result) bool {
+	o.ForEach(name, func(element gjson.Result) bool {
 		last = element
 		return true
 	})
 
-	return asObject(last)
+	return AsObject(last)
 }
 
 // compactJSON returns a copy of raw without insignificant whitespace. Numbers keep their precision, and invalid JSON

@@ -1,12 +1,10 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -88,7 +86,7 @@ func TestDecodeTime(t *testing.T) {
 }
 
 func TestGetTaskReadsANumericTimestamp(t *testing.T) {
-	task := getTask(t, `{"id":"t-1","status":{"state":"working","timestamp":1793714706000}}`)
+	task := decodeDocument(t, `{"id":"t-1","status":{"state":"working","timestamp":1793714706000}}`)
 
 	assert.Equal(t, "timestamp", task.Timestamp, time.Date(2026, 11, 3, 14, 5, 6, 0, time.UTC))
 }
@@ -105,7 +103,7 @@ func TestDecodeUserMessages(t *testing.T) {
 		{"message_id": "m-2", "task_id": "t-1", "role": 1, "metadata": "none"}
 	]}`, v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey)
 
-	task := decodeTask(asObject(gjson.Parse(document)))
+	task := decodeTask(AsObject(gjson.Parse(document)))
 
 	assert.Equal(t, "user messages", task.UserMessages, []wire.UserMessage{
 		{ID: "m-1", Content: wire.Content{Message: "sha256:a", Inputs: "sha256:b", Text: wire.DigestText([]string{"pay 100"})}},
@@ -121,77 +119,9 @@ func TestUsersCannotImitateOrHideTheOperatorsMetadata(t *testing.T) {
 	members = append(members,
 		`"https://a2a.delegation.dev/message-digest":"own"`,
 		`"https://a2a.delegation.dev/message_digest":"imitated"`)
-	entry := asObject(gjson.Parse(`{"metadata":{` + strings.Join(members, ",") + `}}`))
+	entry := AsObject(gjson.Parse(`{"metadata":{` + strings.Join(members, ",") + `}}`))
 
 	decoded := decodeUserMessage(entry, "m-1")
 
 	assert.Equal(t, "digest", decoded.Content.Message, "own")
-}
-
-// FuzzDecode checks that no response causes a panic, and that no task is accepted without an id.
-func FuzzDecode(f *testing.F) {
-	seeds := []string{
-		rpcResult(workingTask),
-		`{"task":` + workingTask + `}`,
-		`{"kind":"message","parts":[{"text":"x"}]}`,
-		`{"error":{"code":-32601,"data":[{"reason":"X"}]}}`,
-		`{"result":{"result":{"task":{"id":"","status":{"state":3}}}}}`,
-		`{"tasks":[{"id":"t"}],"nextPageToken":"x"}`,
-		`{"result":{"id":"t","status":{"state":NaN}`,
-		`{"id":"t","status":{"state":"x","message":{"parts":["a",{"file":{"bytes":"=="}},{"data":null}]}},` +
-			`"artifacts":[{"parts":[{}]}],"history":[{"messageId":1}]}`,
-	}
-	for _, seed := range seeds {
-		f.Add(seed, true, 200)
-		f.Add(seed, false, 400)
-	}
-
-	f.Fuzz(func(t *testing.T, body string, tooLarge bool, status int) {
-		req := &request{id: "1", url: &url.URL{}}
-		resp := response{sent: true, status: status, body: body, tooLarge: tooLarge, header: http.Header{}}
-		payload, classified := classifyResponse(req, resp, time.Now())
-		if classified.Outcome != wire.Accepted {
-			return
-		}
-
-		checkAcceptedTaskIsUsable(t, decodeSendResult(payload, newMessage("").Message))
-		checkAcceptedTaskIsUsable(t, decodeTaskResult(payload, ""))
-
-		tasks, _, page := decodePage(payload)
-		if page.Outcome != wire.Accepted {
-			return
-		}
-		for _, task := range tasks {
-			if task.ID == "" {
-				t.Errorf("got the listed task %+v, want one with an id", task)
-			}
-		}
-	})
-}
-
-func checkAcceptedTaskIsUsable(t *testing.T, result wire.Result) {
-	t.Helper()
-
-	if result.Outcome != wire.Accepted || result.DirectMessage != nil {
-		return
-	}
-
-	task := result.Task
-	if task == nil || task.ID == "" || task.State == "" {
-		t.Errorf("got the accepted task %+v, want one with an id and a state", task)
-	}
-}
-
-// getTask returns what GetTask makes of an agent's task t-1.
-func getTask(t *testing.T, document string) *wire.Task {
-	t.Helper()
-
-	client := connect(t, serveBody(t, 200, rpcResult(document)))
-	return requireTask(t, client.GetTask(t.Context(), "t-1"))
-}
-
-// decodeMembers decodes a task that has an id and the given JSON members.
-func decodeMembers(t *testing.T, members ...string) *wire.Task {
-	t.Helper()
-	return requireTask(t, decodeTaskResult(gjson.Parse(`{"id":"t",`+strings.Join(members, ",")+`}`), "t"))
 }

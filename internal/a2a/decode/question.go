@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ const maxParsedBytes = 256 << 10
 //
 // If the question uses a known form, the form's request becomes the first part of the message. The question digest
 // covers parts but not metadata, so an agent could otherwise change a tool's arguments after the user reviewed them.
-func decodeQuestion(rawTask object, task *wire.Task) {
+func decodeQuestion(rawTask Object, task *wire.Task) {
 	question := newFormQuestion(rawTask)
 	form, request := matchForm(question)
 
@@ -54,23 +54,23 @@ func decodeQuestion(rawTask object, task *wire.Task) {
 }
 
 // newFormQuestion extracts the pieces of a task in which forms look for a request.
-func newFormQuestion(rawTask object) *forms.Question {
-	message := rawTask.object("status").object("message")
+func newFormQuestion(rawTask Object) *forms.Question {
+	message := rawTask.Object("status").Object("message")
 	artifact := rawTask.lastObject("artifacts")
 
 	return &forms.Question{
-		Metadata:     message.get("metadata"),
+		Metadata:     message.Get("metadata"),
 		Parts:        dataParts(message),
 		Artifact:     dataParts(artifact),
-		ArtifactName: artifact.text("name"),
+		ArtifactName: artifact.Text("name"),
 	}
 }
 
-func dataParts(container object) []forms.Part {
+func dataParts(container Object) []forms.Part {
 	var parts []forms.Part
-	container.forEach("parts", func(value gjson.Result) bool {
-		if part := asObject(value); part.has("data") {
-			parts = append(parts, forms.Part{Data: part.get("data"), Metadata: part.get("metadata")})
+	container.ForEach("parts", func(value gjson.Result) bool {
+		if part := AsObject(value); part.Has("data") {
+			parts = append(parts, forms.Part{Data: part.Get("data"), Metadata: part.Get("metadata")})
 		}
 		return len(parts) < maxParts
 	})
@@ -137,33 +137,4 @@ func sortMembers(content []byte) []byte {
 	}
 
 	return bytes.TrimSpace(sorted.Bytes())
-}
-
-// lastResultParts returns the parts of the trailing artifacts that share a name. They form a single result if the
-// agent streams each word as a separate artifact. See "one named artifact per word" in internal/results/parts_test.go.
-func lastResultParts(artifacts []wire.Artifact) []wire.ArtifactPart {
-	first := len(artifacts)
-	for first > 0 && artifacts[first-1].Name == artifacts[len(artifacts)-1].Name {
-		first--
-	}
-
-	return artifactParts(artifacts[first:])
-}
-
-// joinedPreview returns an excerpt of a text that the agent may have streamed in fragments.
-func joinedPreview(parts []wire.ArtifactPart) string {
-	return strings.Clone(textutil.Excerpt(joinTextParts(parts, ""), maxPreview))
-}
-
-// joinTextParts joins the text and data parts, omitting files and the model's thoughts.
-func joinTextParts(parts []wire.ArtifactPart, separator string) string {
-	var texts []string
-	for _, part := range parts {
-		inline := part.Text && part.Filename == ""
-		if inline && len(part.Content) > 0 && part.Kind != wire.PartThought {
-			texts = append(texts, string(part.Content))
-		}
-	}
-
-	return strings.Join(texts, separator)
 }

@@ -1,19 +1,17 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
-	"slices"
 	"strings"
-
-	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// This file has the workarounds for LangGraph's Agent Server 0.16. Its interrupts are in package forms.
+// This file has the workarounds for LangGraph's Agent Server 0.16. Its interrupts are in package forms, and
+// package agentclient joins the texts of a message for it.
 
 const (
 	// langGraphExtension is in each of the server's cards.
@@ -21,27 +19,6 @@ const (
 	// langGraphStockMessage is what a poll of a completed task returns instead of the result.
 	langGraphStockMessage = "Task completed successfully"
 )
-
-// withSingleTextPart returns a message whose first part has all the texts. The server turns each text part into a chat
-// message with the same id, which replaces the one before.
-func withSingleTextPart(message *a2a.Message) *a2a.Message {
-	var texts []string
-	var others a2a.ContentParts
-	for _, part := range message.Parts {
-		if _, isText := part.Content.(a2a.Text); isText {
-			texts = append(texts, part.Text())
-		} else {
-			others = append(others, part)
-		}
-	}
-	if len(texts) < 2 {
-		return message
-	}
-
-	joined := *message
-	joined.Parts = slices.Insert(others, 0, a2a.NewTextPart(strings.Join(texts, "\n\n")))
-	return &joined
-}
 
 // isLangGraphTask reports whether a task's id has the server's format, THREAD:RUN.
 func isLangGraphTask(task *wire.Task) bool {
@@ -62,11 +39,11 @@ func hasLangGraphStockMessage(task *wire.Task) bool {
 
 // replaceLangGraphStockMessage sets the task's message to the result that the server returns in response to a message:
 // the last one of the turn that isn't a tool's result. There may be none.
-func (d *resultsDecoder) replaceLangGraphStockMessage(rawTask object) {
-	var answer object
+func (d *resultsDecoder) replaceLangGraphStockMessage(rawTask Object) {
+	var answer Object
 	for _, message := range lastAgentTurn(rawTask, d.task.ID) {
 		if !message.Get("parts.0.data.tool_results").Exists() {
-			answer = asObject(message)
+			answer = AsObject(message)
 		}
 	}
 

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"cmp"
@@ -30,27 +30,43 @@ const (
 	maxInterfaces = 64
 )
 
+// The protocol versions that the layout of a card implies, if an interface names none.
+const (
+	currentVersion = "1.0"
+	legacyVersion  = "0.3"
+)
+
 // defaultRetention applies if the deduplication extension has no retention parameter.
 const defaultRetention = 72 * time.Hour
 
-// decodeCard decodes a card of any A2A version. Members that the operator doesn't use are not validated.
-func decodeCard(document []byte) (*Card, error) {
-	value, err := parseJSON(string(document))
+// Card is the subset of an agent card (A2A 1.0, section 4.4.1) that the operator uses.
+type Card struct {
+	// Status is the user-visible summary. Its strings are truncated and free of control characters.
+	Status v1alpha1.CardStatus
+	// Interfaces are the advertised interfaces, not yet validated. agentclient.SelectInterface picks a usable one.
+	Interfaces []v1alpha1.AgentInterface
+	// Retention is how long the agent remembers a messageId, or zero if the card doesn't advertise deduplication.
+	Retention time.Duration
+}
+
+// AgentCard decodes a card of any A2A version. Members that the operator doesn't use are not validated.
+func AgentCard(document []byte) (*Card, error) {
+	value, err := ParseJSON(string(document))
 	if err != nil {
 		return nil, err
 	}
 
-	root := asObject(value)
-	capabilities := root.object("capabilities")
+	root := AsObject(value)
+	capabilities := root.Object("capabilities")
 	interfaces := decodeInterfaces(root)
 
 	card := &Card{
 		Status: v1alpha1.CardStatus{
-			Name:              decodeName(root.get("name")),
-			Version:           decodeName(root.get("version")),
+			Name:              decodeName(root.Get("name")),
+			Version:           decodeName(root.Get("version")),
 			Skills:            decodeSkills(root),
-			Streaming:         capabilities.get("streaming").Bool(),
-			PushNotifications: capabilities.get("pushNotifications").Bool(),
+			Streaming:         capabilities.Get("streaming").Bool(),
+			PushNotifications: capabilities.Get("pushNotifications").Bool(),
 		},
 		Interfaces: interfaces,
 	}
@@ -63,8 +79,8 @@ func decodeCard(document []byte) (*Card, error) {
 		})
 	}
 
-	capabilities.forEach("extensions", func(extension gjson.Result) bool {
-		card.addExtension(asObject(extension))
+	capabilities.ForEach("extensions", func(extension gjson.Result) bool {
+		card.addExtension(AsObject(extension))
 		return len(card.Status.RequiredExtensions) < maxListItems
 	})
 
@@ -72,12 +88,12 @@ func decodeCard(document []byte) (*Card, error) {
 }
 
 // addExtension adds an extension to the card if the operator knows it or the agent requires it.
-func (c *Card) addExtension(extension object) {
-	uri := textutil.CleanLine(extension.text("uri"))
+func (c *Card) addExtension(extension Object) {
+	uri := textutil.CleanLine(extension.Text("uri"))
 
 	switch uri {
 	case v1alpha1.DeduplicationExtensionURI:
-		c.Retention = decodeRetention(extension.object("params"))
+		c.Retention = decodeRetention(extension.Object("params"))
 	case forms.HITLExtension, forms.StructuredInputExtension:
 		if !slices.Contains(c.Status.ActiveExtensions, uri) {
 			c.Status.ActiveExtensions = append(c.Status.ActiveExtensions, uri)
@@ -85,14 +101,14 @@ func (c *Card) addExtension(extension object) {
 	case langGraphExtension:
 		c.Status.SingleTextPart = true
 	default:
-		if uri != "" && extension.get("required").Bool() {
+		if uri != "" && extension.Get("required").Bool() {
 			c.Status.RequiredExtensions = append(c.Status.RequiredExtensions, uri)
 		}
 	}
 }
 
 // decodeRetention returns the retention that the deduplication extension advertises, or zero if it is invalid.
-func decodeRetention(params object) time.Duration {
+func decodeRetention(params Object) time.Duration {
 	value, exists := params["retention"]
 	if !exists {
 		return defaultRetention
@@ -108,23 +124,23 @@ func decodeRetention(params object) time.Duration {
 // decodeInterfaces returns the distinct interfaces of a card. A2A 1.0 lists them in supportedInterfaces. A2A 0.3
 // (section 5.5) uses url, preferredTransport and additionalInterfaces. A card may mix both styles, as the Go SDK's
 // does in TestSelectInterfaceOfTheSDKsCard.
-func decodeInterfaces(card object) []v1alpha1.AgentInterface {
+func decodeInterfaces(card Object) []v1alpha1.AgentInterface {
 	var interfaces []v1alpha1.AgentInterface
-	cardVersion := card.get("protocolVersion").String()
+	cardVersion := card.Get("protocolVersion").String()
 
-	add := func(entry object, binding, defaultVersion string) {
+	add := func(entry Object, binding, defaultVersion string) {
 		version := cmp.Or(cardVersion, defaultVersion)
-		if entry.has("protocolBinding") {
+		if entry.Has("protocolBinding") {
 			// Only A2A 1.0 has this member. If the entry has no version, as in Microsoft Agent Framework 1.26, the Python
 			// SDK labels the card as 0.3, although the server doesn't speak it.
 			version = currentVersion
 		}
 
 		iface := v1alpha1.AgentInterface{
-			URL:             entry.text("url"),
+			URL:             entry.Text("url"),
 			ProtocolBinding: binding,
-			ProtocolVersion: cmp.Or(entry.get("protocolVersion").String(), version),
-			Tenant:          entry.text("tenant"),
+			ProtocolVersion: cmp.Or(entry.Get("protocolVersion").String(), version),
+			Tenant:          entry.Text("tenant"),
 		}
 		if iface.URL != "" && !slices.Contains(interfaces, iface) && len(interfaces) < maxInterfaces {
 			interfaces = append(interfaces, iface)
@@ -132,9 +148,9 @@ func decodeInterfaces(card object) []v1alpha1.AgentInterface {
 	}
 
 	addAll := func(member, defaultVersion string) {
-		card.forEach(member, func(element gjson.Result) bool {
-			entry := asObject(element)
-			add(entry, cmp.Or(entry.text("protocolBinding"), entry.text("transport")), defaultVersion)
+		card.ForEach(member, func(element gjson.Result) bool {
+			entry := AsObject(element)
+			add(entry, cmp.Or(entry.Text("protocolBinding"), entry.Text("transport")), defaultVersion)
 			return len(interfaces) < maxInterfaces
 		})
 	}
@@ -143,10 +159,10 @@ func decodeInterfaces(card object) []v1alpha1.AgentInterface {
 
 	// Skip the top-level URL if supportedInterfaces lists it, because its default binding (JSONRPC) may be wrong.
 	alreadyListed := slices.ContainsFunc(interfaces, func(iface v1alpha1.AgentInterface) bool {
-		return iface.URL == card.text("url")
+		return iface.URL == card.Text("url")
 	})
 	if !alreadyListed {
-		add(card, card.text("preferredTransport"), legacyVersion)
+		add(card, card.Text("preferredTransport"), legacyVersion)
 	}
 
 	addAll("additionalInterfaces", legacyVersion)
@@ -155,14 +171,14 @@ func decodeInterfaces(card object) []v1alpha1.AgentInterface {
 }
 
 // decodeSkills returns as many of the card's skills as fit in the status.
-func decodeSkills(card object) []v1alpha1.Skill {
+func decodeSkills(card Object) []v1alpha1.Skill {
 	defaultInputModes := decodeNames(card, "defaultInputModes")
 	defaultOutputModes := decodeNames(card, "defaultOutputModes")
 
 	var skills []v1alpha1.Skill
 	totalBytes := 0
-	card.forEach("skills", func(element gjson.Result) bool {
-		skill := decodeSkill(asObject(element))
+	card.ForEach("skills", func(element gjson.Result) bool {
+		skill := decodeSkill(AsObject(element))
 		if skill.ID == "" {
 			return true
 		}
@@ -187,13 +203,13 @@ func decodeSkills(card object) []v1alpha1.Skill {
 	return skills
 }
 
-func decodeSkill(skill object) v1alpha1.Skill {
-	name := decodeName(skill.get("name"))
+func decodeSkill(skill Object) v1alpha1.Skill {
+	name := decodeName(skill.Get("name"))
 
 	return v1alpha1.Skill{
-		ID:          cmp.Or(decodeName(skill.get("id")), name),
+		ID:          cmp.Or(decodeName(skill.Get("id")), name),
 		Name:        name,
-		Description: textutil.Truncate(textutil.CleanLine(skill.text("description")), maxDescription),
+		Description: textutil.Truncate(textutil.CleanLine(skill.Text("description")), maxDescription),
 		Tags:        decodeNames(skill, "tags"),
 		Examples:    decodeNames(skill, "examples"),
 		InputModes:  decodeNames(skill, "inputModes"),
@@ -202,9 +218,9 @@ func decodeSkill(skill object) v1alpha1.Skill {
 }
 
 // decodeNames returns up to maxListItems non-empty names from a list member.
-func decodeNames(parent object, member string) []string {
+func decodeNames(parent Object, member string) []string {
 	var names []string
-	parent.forEach(member, func(element gjson.Result) bool {
+	parent.ForEach(member, func(element gjson.Result) bool {
 		if name := decodeName(element); name != "" {
 			names = append(names, name)
 		}

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"bytes"
@@ -27,14 +27,14 @@ type resultsDecoder struct {
 
 // decodeResults adds the status message, the artifacts and their metadata to task. TestGetTask_unusualResults shows
 // the nonstandard shapes that it accepts.
-func decodeResults(rawTask object, task *wire.Task) {
+func decodeResults(rawTask Object, task *wire.Task) {
 	decoder := resultsDecoder{task: task, remaining: maxParts}
 
-	message := partsContainer(rawTask.object("status").get("message"))
-	task.MessageID = storableID(message.text("messageId"))
+	message := partsContainer(rawTask.Object("status").Get("message"))
+	task.MessageID = storableID(message.Text("messageId"))
 	task.MessageParts = decoder.decode(message, "")
 
-	decoder.addArtifacts(rawTask.get("artifacts"))
+	decoder.addArtifacts(rawTask.Get("artifacts"))
 
 	if task.State.Interrupted() {
 		decodeQuestion(rawTask, task)
@@ -50,13 +50,13 @@ func decodeResults(rawTask object, task *wire.Task) {
 	}
 
 	task.ResultMetadata = decoder.metadata.encode()
-	if metadata := rawTask.get("metadata"); len(asObject(metadata)) > 0 {
+	if metadata := rawTask.Get("metadata"); len(AsObject(metadata)) > 0 {
 		task.Metadata = compactJSON(metadata.Raw)
 	}
 }
 
 // decode returns the parts of a message or artifact, and collects its metadata. artifactID is empty for a message.
-func (d *resultsDecoder) decode(container object, artifactID string) []wire.ArtifactPart {
+func (d *resultsDecoder) decode(container Object, artifactID string) []wire.ArtifactPart {
 	d.metadata.add(container, artifactID)
 
 	parts, remaining := decodeParts(container, d.remaining)
@@ -80,12 +80,12 @@ func (d *resultsDecoder) addArtifacts(artifacts gjson.Result) {
 			return true
 		}
 
-		id := cmp.Or(cleanName(artifact.text("artifactId")), cleanName(key.Str), fmt.Sprintf("artifact-%d", position))
+		id := cmp.Or(cleanName(artifact.Text("artifactId")), cleanName(key.Str), fmt.Sprintf("artifact-%d", position))
 		d.addArtifact(artifact, id, indexByID)
 		return true
 	}
 
-	if asObject(artifacts).has("parts") {
+	if AsObject(artifacts).Has("parts") {
 		add(gjson.Result{}, artifacts)
 		return
 	}
@@ -94,8 +94,8 @@ func (d *resultsDecoder) addArtifacts(artifacts gjson.Result) {
 
 // addArtifact adds an artifact to the task. Entries with the same ID and name are chunks of one artifact (A2A 1.0,
 // section 4.1.7), and are merged. indexByID tracks the latest artifact of the task for each ID.
-func (d *resultsDecoder) addArtifact(rawArtifact object, id string, indexByID map[string]int) {
-	name := cleanName(rawArtifact.text("name"))
+func (d *resultsDecoder) addArtifact(rawArtifact Object, id string, indexByID map[string]int) {
+	name := cleanName(rawArtifact.Text("name"))
 
 	index, known := indexByID[id]
 	if !known || namesConflict(name, d.task.Artifacts[index].Name) {
@@ -106,7 +106,7 @@ func (d *resultsDecoder) addArtifact(rawArtifact object, id string, indexByID ma
 	}
 
 	parts := d.decode(rawArtifact, id)
-	markParts(parts, rawArtifact.get("metadata"))
+	markParts(parts, rawArtifact.Get("metadata"))
 
 	artifact := &d.task.Artifacts[index]
 	artifact.Parts = append(artifact.Parts, parts...)
@@ -129,43 +129,15 @@ func artifactParts(artifacts []wire.Artifact) []wire.ArtifactPart {
 	return parts
 }
 
-// dropPartialResults removes everything that may be incomplete from the result of a truncated response. The IDs and
-// the state, which were found before the cut, remain valid.
-func dropPartialResults(result wire.Result) wire.Result {
-	task := result.Task
-	if result.Outcome != wire.Accepted || task == nil {
-		return ambiguous(wire.CodeResponseTooLarge, "the response has more than 32 MiB or a million JSON values")
-	}
-
-	task.Truncated = true
-	task.MoreArtifacts = max(1, len(task.Artifacts)+task.MoreArtifacts)
-	task.Artifacts = nil
-	task.MessageParts = nil
-	task.ResultMetadata = nil
-	task.Metadata = nil
-
-	// A partial history would be mistaken for proof that the agent never received a message.
-	task.History = nil
-	task.OtherTasksHistory = nil
-	task.UserMessages = nil
-
-	if task.MessageFromHistory {
-		task.Message = ""
-		task.MessageFromHistory = false
-	}
-
-	return result
-}
-
 // resultMetadata holds one JSON object for each message or artifact that has metadata. Content is not included.
 type resultMetadata [][]byte
 
 // add collects the metadata of a message or artifact, and of its parts by index. artifactID is empty for a message.
-func (m *resultMetadata) add(container object, artifactID string) {
+func (m *resultMetadata) add(container Object, artifactID string) {
 	partsByIndex := map[int]any{}
 	index := 0
-	container.forEach("parts", func(part gjson.Result) bool {
-		if members := metadataMembers(asObject(part)); len(members) > 0 {
+	container.ForEach("parts", func(part gjson.Result) bool {
+		if members := metadataMembers(AsObject(part)); len(members) > 0 {
 			partsByIndex[index] = members
 		}
 		index++
@@ -199,10 +171,10 @@ func (m *resultMetadata) encode() []wire.ArtifactPart {
 }
 
 // metadataMembers returns the non-empty descriptive members of a message, artifact or part.
-func metadataMembers(o object) map[string]any {
+func metadataMembers(o Object) map[string]any {
 	members := map[string]any{}
 	for _, name := range []string{"description", "metadata", "extensions", "referenceTaskIds"} {
-		value := compactJSON(o.get(name).Raw)
+		value := compactJSON(o.Get(name).Raw)
 		if !isEmptyMetadata(value) {
 			members[name] = json.RawMessage(value)
 		}

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"slices"
@@ -99,16 +99,16 @@ func TestDecodeCardReadsRetention(t *testing.T) {
 
 // FuzzDecodeCard checks that no document causes a panic, and that what is kept of a card is bounded.
 func FuzzDecodeCard(f *testing.F) {
-	f.Add([]byte(simpleCard))
+	f.Add([]byte(`{"name":"Bookkeeper","url":"/a2a","skills":[]}`))
 	f.Add([]byte(`{"name":"a","url":"x:1","skills":[{"id":"s","tags":[null]}],"capabilities":{"extensions":[{"uri":7}]}}`))
 
 	f.Fuzz(func(t *testing.T, document []byte) {
-		card, err := decodeCard(document)
+		card, err := AgentCard(document)
 		if err != nil {
 			return
 		}
 
-		checkAtMost(t, "bytes in the name", len(card.Status.Name), maxName)
+		checkAtMost(t, "bytes in the name", len(card.Status.Name), MaxName)
 		checkAtMost(t, "skills", len(card.Status.Skills), maxSkills)
 	})
 }
@@ -116,7 +116,7 @@ func FuzzDecodeCard(f *testing.F) {
 func mustDecodeCard(t *testing.T, document string) *Card {
 	t.Helper()
 
-	card, err := decodeCard([]byte(document))
+	card, err := AgentCard([]byte(document))
 	if err != nil {
 		t.Fatalf("decoding the card: %v", err)
 	}

@@ -1,14 +1,11 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
@@ -79,30 +76,4 @@ func TestQuestionFromHistoryIgnoresIDsMetadataAndMemberOrder(t *testing.T) {
 
 	assert.Equal(t, "MessageFromHistory", first.MessageFromHistory, true)
 	assert.Equal(t, "parts of the second question", second.MessageParts, first.MessageParts)
-}
-
-func TestJoinedPreviewMasksASecretThatSpansFragments(t *testing.T) {
-	fragments := map[string]string{
-		"in the history": historyOf(agentMessage("a", `"Use open-"`), agentMessage("b", `"sesame?"`)),
-		"in an artifact": `"artifacts":[{"parts":["Use open-","sesame?"]}],"history":[]`,
-	}
-
-	for name, members := range fragments {
-		t.Run(name, func(t *testing.T) {
-			result := wire.Result{Outcome: wire.Accepted, Task: decodeMembers(t, inputRequired, members)}
-
-			maskAcrossParts(&result, []string{"open-sesame"})
-
-			assert.Equal(t, "preview", result.Task.Message, "Use ***********?")
-		})
-	}
-}
-
-// historyOf returns the history member of a task.
-func historyOf(messages ...string) string {
-	return `"history":[` + strings.Join(messages, ",") + `]`
-}
-
-func agentMessage(id, part string) string {
-	return fmt.Sprintf(`{"messageId":%q,"role":"agent","parts":[%s]}`, id, part)
 }

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"cmp"
@@ -18,16 +18,16 @@ import (
 var knownPartTypes = []string{"", "text", "file", "data"}
 
 // partsContainer returns a message or artifact as an object. A bare string is treated as its only part.
-func partsContainer(value gjson.Result) object {
+func partsContainer(value gjson.Result) Object {
 	if value.Type == gjson.String {
-		return object{"parts": value}
+		return Object{"parts": value}
 	}
-	return asObject(value)
+	return AsObject(value)
 }
 
 // decodeParts decodes the parts of a message or artifact until it reaches the limit, and returns what is left of it.
-func decodeParts(container object, limit int) (parts []wire.ArtifactPart, remaining int) {
-	container.forEach("parts", func(value gjson.Result) bool {
+func decodeParts(container Object, limit int) (parts []wire.ArtifactPart, remaining int) {
+	container.ForEach("parts", func(value gjson.Result) bool {
 		if value.IsObject() || value.Type == gjson.String {
 			decoded := decodePart(value)
 			markParts(decoded, value.Get("metadata"))
@@ -49,19 +49,19 @@ func decodePart(value gjson.Result) []wire.ArtifactPart {
 	}
 
 	// A2A 0.3 nests the members of a file under "file". A2A 1.0 has them in the part itself.
-	part := asObject(value)
-	file := part.object("file")
+	part := AsObject(value)
+	file := part.Object("file")
 	if file == nil {
 		file = part
 	}
-	filename := cleanName(cmp.Or(file.text("filename"), file.text("name")))
+	filename := cleanName(cmp.Or(file.Text("filename"), file.Text("name")))
 
 	parts := decodeContents(part, file)
 	if len(parts) == 0 {
 		return []wire.ArtifactPart{newJSONPart(compactJSON(value.Raw), filename)}
 	}
 
-	mediaType := textutil.CleanLine(cmp.Or(file.text("mediaType"), file.text("mimeType")))
+	mediaType := textutil.CleanLine(cmp.Or(file.Text("mediaType"), file.Text("mimeType")))
 	mediaType = strings.Clone(textutil.Truncate(mediaType, maxMediaType))
 
 	parts = withoutEmptyContents(parts)
@@ -70,16 +70,16 @@ func decodePart(value gjson.Result) []wire.ArtifactPart {
 }
 
 // decodeContents returns one part for each content member. It returns nil if the part is malformed or of unknown type.
-func decodeContents(part, file object) []wire.ArtifactPart {
-	if !slices.Contains(knownPartTypes, cmp.Or(part.text("kind"), part.text("type"))) {
+func decodeContents(part, file Object) []wire.ArtifactPart {
+	if !slices.Contains(knownPartTypes, cmp.Or(part.Text("kind"), part.Text("type"))) {
 		return nil
 	}
 
 	var parts []wire.ArtifactPart
 
-	text := part.get("text")
+	text := part.Get("text")
 	if text.Type != gjson.String {
-		text = file.get("text")
+		text = file.Get("text")
 	}
 	hasText := text.Type == gjson.String
 	if hasText {
@@ -93,15 +93,15 @@ func decodeContents(part, file object) []wire.ArtifactPart {
 		parts = append(parts, newJSONPart(compactJSON(unwrapData(part, data).Raw), ""))
 	}
 
-	if file.has("raw") || file.has("bytes") {
-		content, ok := decodeBase64(cmp.Or(file.get("raw").String(), file.get("bytes").String()))
+	if file.Has("raw") || file.Has("bytes") {
+		content, ok := decodeBase64(cmp.Or(file.Get("raw").String(), file.Get("bytes").String()))
 		if !ok {
 			return nil
 		}
 		parts = append(parts, wire.ArtifactPart{MediaType: "application/octet-stream", Content: content})
 	}
 
-	if url := cmp.Or(file.text("url"), file.text("uri")); url != "" {
+	if url := cmp.Or(file.Text("url"), file.Text("uri")); url != "" {
 		parts = append(parts, wire.ArtifactPart{URL: strings.Clone(url)})
 	}
 
@@ -110,8 +110,8 @@ func decodeContents(part, file object) []wire.ArtifactPart {
 
 // unwrapData removes the {"value": ...} wrapper in which the Go SDK sends non-object data over A2A 0.3. See
 // https://github.com/a2aproject/a2a-go/blob/v2.7.0/a2acompat/a2av0/conversions.go.
-func unwrapData(part object, data gjson.Result) gjson.Result {
-	if !part.object("metadata").get("data_part_compat").Bool() {
+func unwrapData(part Object, data gjson.Result) gjson.Result {
+	if !part.Object("metadata").Get("data_part_compat").Bool() {
 		return data
 	}
 
@@ -159,29 +159,4 @@ func newTextPart(text string) wire.ArtifactPart {
 
 func newJSONPart(content []byte, filename string) wire.ArtifactPart {
 	return wire.ArtifactPart{MediaType: "application/json", Filename: filename, Text: true, Content: content}
-}
-
-// messagePreview returns an excerpt of a message's text and data for display, omitting the model's thoughts.
-func messagePreview(message object, maxBytes int) string {
-	var lines []string
-	message.forEach("parts", func(value gjson.Result) bool {
-		part := asObject(value)
-		if decodePartKind(part.get("metadata")) == wire.PartThought {
-			return true
-		}
-
-		if value.Str != "" {
-			lines = append(lines, value.String())
-		}
-		if text := part.text("text"); text != "" {
-			lines = append(lines, text)
-		}
-		if part.has("data") {
-			lines = append(lines, string(compactJSON(part.get("data").Raw)))
-		}
-
-		return len(lines) < maxParts
-	})
-
-	return strings.Clone(textutil.Excerpt(strings.Join(lines, "\n"), maxBytes))
 }

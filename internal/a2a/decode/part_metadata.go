@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"hash/fnv"
@@ -61,7 +61,7 @@ func decodePartKind(metadata gjson.Result) wire.PartKind {
 		case name == "thought" && value.Type == gjson.True:
 			kind = wire.PartThought
 		case name == "type" && len(value.Str) <= maxEnumBytes:
-			kind = partKinds[normalizeName(value.Str)]
+			kind = partKinds[NormalizeName(value.Str)]
 		}
 		return kind == ""
 	})

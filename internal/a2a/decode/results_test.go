@@ -1,14 +1,14 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -20,7 +20,7 @@ import (
 func TestGetTaskKeepsResultsWholeAndCutsOnlyThePreview(t *testing.T) {
 	long := strings.Repeat("All lines agree. ", 1000)
 
-	task := getTask(t, `{
+	task := decodeDocument(t, `{
 		"id":"t-1", "contextId":"c-1", "metadata":{"tokens": 512},
 		"history":[{"messageId":"m-1"}, {"messageId":"m-0","taskId":"t-0"}, {"message_id":"m-2","task_id":"t-1"}, {}, 7],
 		"status":{
@@ -85,7 +85,7 @@ func TestResultMetadataIsCollectedInOneFile(t *testing.T) {
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			result := decodeSendResult(gjson.Parse(tc.result), newMessage("").Message)
+			result := SendResult(gjson.Parse(tc.result), &a2a.Message{ID: "m-1", ContextID: "c-1"})
 
 			assert.Equal(t, "metadata file", metadataFile(result), tc.wantFile)
 		})
@@ -145,82 +145,12 @@ func TestGetTask_unusualResults(t *testing.T) {
 			want.ID = "t-1"
 			want.State = v1alpha1.TaskStateCompleted
 
-			task := getTask(t, `{"id":"t-1",`+tc.members+`}`)
+			task := decodeDocument(t, `{"id":"t-1",`+tc.members+`}`)
 
 			task.History = nil
 			task.OtherTasksHistory = nil
 			task.UserMessages = nil
 			assert.Equal(t, "task", task, &want)
-		})
-	}
-}
-
-func TestManySmallElementsTakeLittleMemory(t *testing.T) {
-	elements := strings.Repeat(`{},`, maxResponseValues/2-100) + `{}`
-
-	tests := map[string]struct {
-		members             string
-		wantUnreadArtifacts bool
-	}{
-		"messages":  {members: `"history":[` + elements + `]`},
-		"parts":     {members: `"artifacts":[{"parts":[` + elements + `]}]`, wantUnreadArtifacts: true},
-		"artifacts": {members: `"artifacts":[` + elements + `]`, wantUnreadArtifacts: true},
-	}
-
-	for name, tc := range tests {
-		t.Run(name, func(t *testing.T) {
-			client := connect(t, serveBody(t, 200, rpcResult(`{"id":"t-1","status":{"state":"working"},`+tc.members+`}`)))
-			before := liveHeapBytes()
-
-			task := requireTask(t, client.GetTask(t.Context(), "t-1"))
-
-			checkAtMost(t, "more bytes on the heap", liveHeapBytes()-before, 100<<20)
-			assert.Equal(t, "presence of unread artifacts", task.UnreadArtifactCount() > 0, tc.wantUnreadArtifacts)
-		})
-	}
-}
-
-func TestStateOfAnOversizedTask(t *testing.T) {
-	const status = `"status":{"state":"completed"}`
-	artifacts := `"artifacts":[{"artifactId":"a","parts":[{"text":"` + strings.Repeat("x", maxResponseBytes) + `"}]}]`
-
-	tests := map[string]struct {
-		task        string
-		listedTasks string
-		wantOutcome wire.Outcome
-		wantCode    string
-	}{
-		"is read if it precedes the artifacts": {
-			task:        `{"id":"t-1",` + status + `,` + artifacts + `}`,
-			wantOutcome: wire.Accepted,
-		},
-		"is otherwise taken from the listing": {
-			task:        `{"id":"t-1",` + artifacts + `,` + status + `}`,
-			listedTasks: `{"id":"t-1",` + status + `}`,
-			wantOutcome: wire.Accepted,
-		},
-		"is unknown if the task isn't listed either": {
-			task:        `{"id":"t-1",` + artifacts + `,` + status + `}`,
-			wantOutcome: wire.Ambiguous,
-			wantCode:    "ResponseTooLarge",
-		},
-	}
-
-	for name, tc := range tests {
-		t.Run(name, func(t *testing.T) {
-			agent := serveMethods(t, map[string]string{
-				"GetTask":   rpcResult(tc.task),
-				"ListTasks": rpcResult(`{"tasks":[` + tc.listedTasks + `]}`),
-			})
-
-			result := connect(t, agent).GetTask(t.Context(), "t-1")
-
-			checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-			if task := result.Task; task != nil {
-				assert.Equal(t, "state", task.State, v1alpha1.TaskStateCompleted)
-				assert.Equal(t, "artifacts", task.Artifacts, nil)
-				assert.Equal(t, "presence of unread artifacts", task.MoreArtifacts > 0, true)
-			}
 		})
 	}
 }
@@ -236,13 +166,4 @@ func metadataFile(result wire.Result) string {
 		return ""
 	}
 	return string(parts[len(parts)-1].Content)
-}
-
-func liveHeapBytes() int {
-	runtime.GC()
-
-	var stats runtime.MemStats
-	runtime.ReadMemStats(&stats)
-
-	return int(stats.HeapAlloc)
 }

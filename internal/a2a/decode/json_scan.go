@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"iter"
@@ -13,16 +13,16 @@ import (
 
 // CountJSONValues estimates the number of values in a JSON text, without parsing it or allocating.
 func CountJSONValues(text string) int {
-	_, values := cutAfterValues(text, math.MaxInt)
+	_, values := CutAfterValues(text, math.MaxInt)
 	return values
 }
 
-// cutAfterValues returns the longest prefix of text that has at most limit JSON values, and its number of values. Each
+// CutAfterValues returns the longest prefix of text that has at most limit JSON values, and its number of values. Each
 // comma and each opening bracket outside a string counts as a value.
 //
 // A string with a line break isn't JSON, and parsers disagree on where it ends. After such a string, commas and
 // brackets count everywhere.
-func cutAfterValues(text string, limit int) (prefix string, values int) {
+func CutAfterValues(text string, limit int) (prefix string, values int) {
 	skipStrings := true
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
@@ -42,8 +42,8 @@ func cutAfterValues(text string, limit int) (prefix string, values int) {
 	return text, values
 }
 
-// scanStrings yields the start and end offsets of each JSON string's content, without its quotation marks.
-func scanStrings(text string) iter.Seq2[int, int] {
+// ScanStrings yields the start and end offsets of each JSON string's content, without its quotation marks.
+func ScanStrings(text string) iter.Seq2[int, int] {
 	return func(yield func(start, end int) bool) {
 		for i := 0; i < len(text); i++ {
 			if text[i] != '"' {

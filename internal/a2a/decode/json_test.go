@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"strings"
@@ -12,9 +12,9 @@ import (
 
 // A stack overflow can't be recovered: it ends the process, and with it the calls to all agents.
 func TestParseJSONRefusesDeepNesting(t *testing.T) {
-	_, err := parseJSON(strings.Repeat(`[`, 16<<20))
+	_, err := ParseJSON(strings.Repeat(`[`, 16<<20))
 
-	checkErrorIs(t, err, errNotJSON)
+	checkErrorIs(t, err, ErrNotJSON)
 }
 
 func TestValuesAreCountedWithoutParsing(t *testing.T) {
@@ -34,7 +34,7 @@ func TestValuesAreCountedWithoutParsing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			const limit = 9
 
-			kept, count := cutAfterValues(tc.text, limit)
+			kept, count := CutAfterValues(tc.text, limit)
 
 			assert.Equal(t, "number of values", count, tc.want)
 			assert.Equal(t, "kept text", kept, tc.text)

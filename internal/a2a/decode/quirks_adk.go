@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"slices"
@@ -18,16 +18,16 @@ import (
 // ADK's pauses are in package forms, its markers in part_metadata.go, and its session in private_state.go.
 
 // isADKResultPartial reports whether that executor has completed a task. Only it names an event in the task's metadata.
-func isADKResultPartial(rawTask object, task *wire.Task) bool {
-	namesEvent := rawTask.get("metadata").Get("adk_event_id").Exists()
+func isADKResultPartial(rawTask Object, task *wire.Task) bool {
+	namesEvent := rawTask.Get("metadata").Get("adk_event_id").Exists()
 	return namesEvent && task.State == v1alpha1.TaskStateCompleted && len(task.Artifacts) > 0
 }
 
 // addEarlierADKTexts adds one artifact with the agent's texts that the task's artifacts lack, if there are any.
-func (d *resultsDecoder) addEarlierADKTexts(rawTask object) {
+func (d *resultsDecoder) addEarlierADKTexts(rawTask Object) {
 	var texts []string
-	rawTask.forEach("history", func(value gjson.Result) bool {
-		if message := asObject(value); !hasUserRole(message) {
+	rawTask.ForEach("history", func(value gjson.Result) bool {
+		if message := AsObject(value); !hasUserRole(message) {
 			var parts []wire.ArtifactPart
 			parts, d.remaining = decodeParts(message, d.remaining)
 			texts = appendWholeText(texts, outputText(parts))

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"slices"
@@ -24,8 +24,8 @@ var privateMembers = []string{
 	"ag2.context_update",
 }
 
-// withoutPrivateState empties the privateMembers in a JSON text or an event stream, which may be truncated.
-func withoutPrivateState(text string) string {
+// WithoutPrivateState empties the privateMembers in a JSON text or an event stream, which may be truncated.
+func WithoutPrivateState(text string) string {
 	if !slices.ContainsFunc(privateMembers, func(name string) bool { return strings.Contains(text, name) }) {
 		return text
 	}
@@ -34,7 +34,7 @@ func withoutPrivateState(text string) string {
 	out.Grow(len(text))
 
 	copied := 0
-	for start, end := range scanStrings(text) {
+	for start, end := range ScanStrings(text) {
 		if start < copied || !slices.Contains(privateMembers, text[start:end]) {
 			continue
 		}
@@ -55,13 +55,13 @@ func withoutPrivateState(text string) string {
 
 // publicMembers reduces a private object to what a user needs to sign in: the type and the link of an ADK credential.
 func publicMembers(private string) string {
-	credential := asObject(gjson.Parse(private))
+	credential := AsObject(gjson.Parse(private))
 
 	var members []string
-	if authType := credential.get("authType"); authType.Type == gjson.String {
+	if authType := credential.Get("authType"); authType.Type == gjson.String {
 		members = append(members, `"authType":`+authType.Raw)
 	}
-	if link := credential.object("oauth2").get("authUri"); link.Type == gjson.String {
+	if link := credential.Object("oauth2").Get("authUri"); link.Type == gjson.String {
 		members = append(members, `"oauth2":{"authUri":`+link.Raw+"}")
 	}
 

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package agentclient
+package decode
 
 import (
 	"strings"
@@ -32,13 +32,13 @@ func needsMessageFromHistory(task *wire.Task) bool {
 
 // addMessageFromHistory makes the agent's last turn the task's message. It ignores the IDs of the messages, which an
 // agent may generate anew for each response.
-func (d *resultsDecoder) addMessageFromHistory(rawTask object) {
+func (d *resultsDecoder) addMessageFromHistory(rawTask Object) {
 	var parts []wire.ArtifactPart
 	for _, message := range lastAgentTurn(rawTask, d.task.ID) {
 		if d.remaining == 0 {
 			break
 		}
-		parts = append(parts, d.decode(asObject(message), "")...)
+		parts = append(parts, d.decode(AsObject(message), "")...)
 	}
 
 	// The fragments form one text, even if each has different metadata.
@@ -70,25 +70,25 @@ func isQuestionInArtifacts(task *wire.Task, turnText string) bool {
 }
 
 // lastAgentTurn returns the messages that the agent has added to a task since the last user message, in order.
-func lastAgentTurn(rawTask object, taskID string) []gjson.Result {
+func lastAgentTurn(rawTask Object, taskID string) []gjson.Result {
 	// A history may list the same message twice. See TestDecodeUserMessages.
 	type identity struct{ id, parts string }
 	seen := map[identity]bool{}
 
 	var turn []gjson.Result
-	rawTask.forEach("history", func(value gjson.Result) bool {
-		message := asObject(value)
-		if owner := message.text("taskId"); owner != "" && owner != taskID {
+	rawTask.ForEach("history", func(value gjson.Result) bool {
+		message := AsObject(value)
+		if owner := message.Text("taskId"); owner != "" && owner != taskID {
 			return true
 		}
 
-		key := identity{id: message.text("messageId"), parts: message.get("parts").Raw}
+		key := identity{id: message.Text("messageId"), parts: message.Get("parts").Raw}
 		if key.id != "" && seen[key] {
 			return true
 		}
 		seen[key] = true
 
-		if message.has("role") && !hasUserRole(message) {
+		if message.Has("role") && !hasUserRole(message) {
 			turn = append(turn, value)
 		} else {
 			turn = nil

@@ -1,0 +1,106 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package decode
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
+)
+
+// The JSON files in testdata are responses of real frameworks, in the versions that their names give.
+
+func TestInterfaceWithProtocolBindingIsA2A10DespiteTheCardsVersion(t *testing.T) {
+	card := mustDecodeCard(t, recording(t, "agent-framework-1.26-card"))
+
+	assert.Equal(t, "interfaces", card.Interfaces, []v1alpha1.AgentInterface{
+		{URL: "http://127.0.0.1:8030/", ProtocolBinding: "JSONRPC", ProtocolVersion: "1.0"},
+	})
+}
+
+func TestLangGraphsStockMessageIsNoResult(t *testing.T) {
+	t.Run("the model's last message replaces it", func(t *testing.T) {
+		task := decodeRecording(t, "langgraph-0.16-completed")
+
+		assert.Equal(t, "parts", task.MessageParts, []wire.ArtifactPart{textPart("Order 1 is shipped.")})
+	})
+
+	t.Run("a task without an answer is empty", func(t *testing.T) {
+		result := wire.Result{Task: decodeRecording(t, "langgraph-0.16-no-answer")}
+
+		assert.Equal(t, "empty", result.IsEmpty(), true)
+	})
+
+	t.Run("another agent may answer with the same words", func(t *testing.T) {
+		task := decodeMembers(t, `"status":{"state":"completed","message":"Task completed successfully"}`,
+			historyOf(agentMessage("a", `"Almost there."`)))
+
+		assert.Equal(t, "message", task.Message, "Task completed successfully")
+	})
+}
+
+func TestLangGraphsHistoryDoesNotStandInForItsInterrupt(t *testing.T) {
+	task := decodeRecording(t, "langgraph-0.16-interrupted")
+
+	assert.Equal(t, "question", task.Message, "")
+}
+
+func TestADKsEarlierTextsAreKept(t *testing.T) {
+	tests := map[string]struct {
+		recording string
+		want      string
+	}{
+		"a parallel answer is kept": {
+			recording: "adk-2.17-parallel",
+			want:      "Leeds has three pallets.",
+		},
+		"a streamed answer is kept without its fragments": {
+			recording: "adk-2.17-parallel-streamed",
+			want:      "Leeds has three pallets.",
+		},
+		"the texts of a loop are kept without its calls": {
+			recording: "adk-2.17-loop",
+			want:      "First draft.\n\nShorter, please.\n\nFinal text.",
+		},
+		"a single streamed answer has none": {
+			recording: "adk-2.17-streamed",
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			task := decodeRecording(t, tc.recording)
+
+			earlier := slices.DeleteFunc(artifactParts(task.Artifacts), func(part wire.ArtifactPart) bool {
+				return part.Kind != wire.PartEarlierText
+			})
+			assert.Equal(t, "earlier texts", joinTextParts(earlier, ""), tc.want)
+		})
+	}
+}
+
+func recording(t *testing.T, name string) string {
+	t.Helper()
+
+	content, err := os.ReadFile(filepath.Join("testdata", name+".json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
+
+// decodeRecording decodes a recorded task, as the client does after a poll.
+func decodeRecording(t *testing.T, name string) *wire.Task {
+	t.Helper()
+
+	task := gjson.Parse(WithoutPrivateState(recording(t, name)))
+	return requireTask(t, TaskResult(task, task.Get("id").Str))
+}
