@@ -23,7 +23,7 @@ import (
 )
 
 // This file performs the BuildMessage step. inputs.go reads the parts that come from other objects, and
-// reply_form.go encodes a reply for its question.
+// reply_form.go completes a reply for its question.
 
 // builtMessage is a message that is ready to be sent. It is kept for one reconcile.
 type builtMessage struct {
@@ -49,7 +49,7 @@ func (r *Reconciler) buildMessage(ctx context.Context, rc *reconciliation, step 
 	slot := flowcontrol.Slot{
 		Class:        rc.slotClass(step.ForSend, priority),
 		Priority:     priority,
-		MessageBytes: r.estimateMessageBytes(rc.delegation),
+		MessageBytes: r.estimateMessageBytes(rc.delegation) + inheritedBytes(rc.related.Job),
 	}
 	if err := rc.acquireSlot(slot, step.Until); err != nil {
 		return err
@@ -85,13 +85,13 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 	envelope := rc.envelope()
 	inputs := r.newInputReader(d)
 
-	encoded, err := inputs.encodeReply(ctx)
+	spec, err := inputs.specToSend(ctx)
 	misfit := explainBuildError(err)
 	if err != nil && misfit == nil {
 		return nil, err
 	}
 
-	built, err := message.BuildAs(d, encoded, envelope, func(from v1alpha1.ValueSource) (message.Value, error) {
+	built, err := message.BuildAs(d, spec, envelope, func(from v1alpha1.ValueSource) (message.Value, error) {
 		return inputs.read(ctx, from)
 	})
 	if err != nil {
@@ -102,7 +102,7 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 			"spec.output.store is Bucket, but %v. Then the message is sent", results.ErrNoBucket)
 	}
 
-	// Without its question, a reply may be sent as written only if an earlier attempt was.
+	// Without its question, a reply may be sent only if that repeats the body of an earlier attempt.
 	if misfit != nil && !wasAttempted(d, built.Digest) {
 		body := outbox.Body{Problem: misfit, Content: built.Content}
 		return &builtMessage{uid: d.UID, envelope: envelope, body: body}, nil
@@ -113,7 +113,7 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 		envelope: envelope,
 		body:     outbox.Body{Digest: built.Digest, Content: built.Content, Inputs: built.Inputs},
 		request:  built.Request,
-		bytes:    cache.InlineBytes(&d.Spec.JobSpec) + built.InputBytes,
+		bytes:    cache.InlineBytes(&spec) + built.InputBytes,
 	}, nil
 }
 
@@ -168,6 +168,17 @@ func (r *Reconciler) estimateMessageBytes(d *v1alpha1.Delegation) int {
 	}
 
 	return cache.DroppedBytes(d) + cache.InlineBytes(&d.Spec.JobSpec) + min(inputBytes, message.MaxBytes)
+}
+
+// inheritedBytes returns an upper bound for the memory of the request metadata that a reply takes from its job, which
+// may be nil.
+func inheritedBytes(job *record.Summary) int {
+	if job == nil || job.Record == nil {
+		return 0
+	}
+
+	metadata := v1alpha1.JobSpec{RequestMetadata: job.Record.Spec.RequestMetadata}
+	return cache.DroppedBytes(job.Record.Delegation) + cache.InlineBytes(&metadata)
 }
 
 // body returns what the decision needs to know about the message.

@@ -4,8 +4,10 @@
 package delegation
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -15,60 +17,78 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
-// This file encodes a reply in words for the form of its question. spec.continues.digest covers that form, so every
-// attempt gets the same body for as long as the job has the question.
+// This file completes a reply with what only its job has: the form of the question, and the request metadata.
+// spec.continues.digest covers that form, and the metadata is immutable, so every attempt gets the same body for as
+// long as the job has the question.
 
-// encodeReply returns the message to send. It returns spec.message if there is nothing to encode, and with an error.
-func (in *inputReader) encodeReply(ctx context.Context) (v1alpha1.MessageTemplate, error) {
-	spec := &in.delegation.Spec
-	if spec.Continues == nil || forms.HasPayload(spec.Message) {
-		return spec.Message, nil
+// specToSend returns the spec from which the message is built. With an error, it returns as much of it as is known.
+func (in *inputReader) specToSend(ctx context.Context) (v1alpha1.JobSpec, error) {
+	spec := in.delegation.Spec
+	if spec.Continues != nil {
+		return in.completeReply(ctx)
 	}
 
-	question, err := in.readQuestion(ctx, spec.Continues)
+	if forms.HasAnswer(spec.Message) {
+		return spec.JobSpec, newInputError(v1alpha1.ReasonRejected, "a job can't answer a form",
+			"nothing was sent: spec.message has the answer to an agent's form, which only a reply may send. "+
+				"Create a Delegation with spec.continues while the question is open")
+	}
+	return spec.JobSpec, nil
+}
+
+// completeReply gives a reply its job's request metadata unless it has its own, and encodes its words for the form.
+func (in *inputReader) completeReply(ctx context.Context) (v1alpha1.JobSpec, error) {
+	spec := in.delegation.Spec.JobSpec
+	ref := in.delegation.Spec.Continues
+
+	job, err := in.readJob(ctx, ref)
 	if err != nil {
-		return spec.Message, err
+		return spec, err
+	}
+	spec.RequestMetadata = cmp.Or(spec.RequestMetadata, job.Spec.RequestMetadata)
+
+	// The question needn't be open any longer. A job that lacks it may be another one with the same name.
+	index := slices.IndexFunc(job.Status.Questions, func(q v1alpha1.Question) bool { return q.Digest == ref.Digest })
+	if index < 0 {
+		return spec, newQuestionGoneError(ref)
+	}
+	if forms.HasPayload(spec.Message) {
+		return spec, nil
 	}
 
-	content, err := in.readForm(ctx, spec.Continues.Name, question)
+	question := &job.Status.Questions[index]
+	content, err := in.readForm(ctx, ref.Name, question)
 	if err != nil {
-		return spec.Message, err
+		return spec, err
 	}
 
 	request := forms.ReadQuestion(question, content)
-	encoded, err := request.EncodeWords(spec.Message, spec.Author)
+	encoded, err := request.EncodeWords(spec.Message, in.delegation.Spec.Author)
 	if err != nil {
-		return spec.Message, newInputError(v1alpha1.ReasonRejected, "the reply doesn't fit the question",
+		return spec, newInputError(v1alpha1.ReasonRejected, "the reply doesn't fit the question",
 			"nothing was sent, and the question stays open for a new reply: %v", err)
 	}
 
-	return encoded, nil
+	spec.Message = encoded
+	return spec, nil
 }
 
-// readQuestion returns a question from its job's status, even if it is no longer open.
-func (in *inputReader) readQuestion(ctx context.Context, ref *v1alpha1.QuestionReference) (*v1alpha1.Question, error) {
-	gone := newInputError(v1alpha1.ReasonRejected, "the question is gone",
-		"nothing was sent: job %s has no question with the digest %s", ref.Name, ref.Digest)
-
+// readJob returns the whole job of a reply.
+func (in *inputReader) readJob(ctx context.Context, ref *v1alpha1.QuestionReference) (*v1alpha1.Delegation, error) {
 	job, err := cache.GetDelegation(ctx, in.client, in.delegation.Namespace, ref.Name)
 	if err != nil {
 		return nil, err
 	}
 	if job == nil {
-		return nil, gone
+		return nil, newQuestionGoneError(ref)
 	}
 
-	job, err = cache.GetFull(ctx, in.apiReader, job)
-	if err != nil {
-		return nil, err
-	}
+	return cache.GetFull(ctx, in.apiReader, job)
+}
 
-	for i, question := range job.Status.Questions {
-		if question.Digest == ref.Digest {
-			return &job.Status.Questions[i], nil
-		}
-	}
-	return nil, gone
+func newQuestionGoneError(ref *v1alpha1.QuestionReference) error {
+	return newInputError(v1alpha1.ReasonRejected, "the question is gone",
+		"nothing was sent: job %s has no question with the digest %s", ref.Name, ref.Digest)
 }
 
 // readForm returns the stored request of a question's form. It returns nil if there is none, or if its content is lost.

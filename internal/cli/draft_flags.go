@@ -70,6 +70,11 @@ func (d *draft) bind(c *cobra.Command) {
 		s.Message.Metadata = part.Data
 		return err
 	})
+	f.Func("request-metadata", "metadata of the request, which tools read: a `JSON` object", func(value string) error {
+		part, err := parseData(value)
+		s.RequestMetadata = part.Data
+		return err
+	})
 	f.StringArrayVar(&s.Message.Extensions, "extension", nil, "URI of a protocol extension to use")
 
 	f.StringVar(&s.MessageID, "message-id", "", "messageId, by which a recreated job finds its task; new by default")

@@ -37,6 +37,7 @@ prompts for your reply. Send credentials with --from-secret. With --wait, it fol
 
 A reply is sent only to the question that it was written for. Without --digest, that is the open question: the command
 prints it and, on a terminal, asks for confirmation. Only the first reply to a question is created.
+An approval takes no text or file. Without --request-metadata, a reply is sent with its job's.
 
 Anyone who can create Delegations can reply, unless the approver policy is installed: see kubectl delegation check.
 
@@ -112,7 +113,12 @@ func (r *replyCommand) validateReply(ctx context.Context, texts []string) error 
 		return errors.New("--author is only for a manifest that another account applies; add --dry-run=client -o yaml")
 	}
 
-	hasSecondName := len(texts) > 0 && (r.approve || r.isDelegation(ctx, texts[0]))
+	if len(texts) > 0 && r.approve {
+		return fmt.Errorf("nothing was sent: --approve takes one NAME and no text, such as %q. "+
+			"Approve each job with its own command, or use --reject and give the reason", texts[0])
+	}
+
+	hasSecondName := len(texts) > 0 && r.isDelegation(ctx, texts[0])
 	if hasSecondName {
 		return fmt.Errorf("nothing was sent: reply takes one NAME, and %q would be sent to the agent as text. "+
 			"Reply to each job with its own command, or pass the text with --text", texts[0])

@@ -110,15 +110,10 @@ func (p *plugin) askForDecision(ctx context.Context) (forms.Answer, error) {
 		}
 
 		word, reason, _ := strings.Cut(line, " ")
-		decision := forms.ParseDecision(word)
-		switch {
-		case decision == forms.Approve && reason != "":
-			p.note("An approval takes no text, because the agent would ignore any condition in it.")
-		case decision != "":
+		if decision := forms.ParseDecision(word); decision != "" {
 			return forms.Answer{Decision: decision, Text: strings.TrimSpace(reason)}, nil
-		default:
-			p.note("Please type the whole word: approve or reject.")
 		}
+		p.note("Please type the whole word: approve or reject.")
 	}
 }
 

@@ -24,7 +24,13 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	}
 
 	for _, call := range q.Calls {
-		lines = append(lines, describeCall(call)...)
+		lines = append(lines, "  call   "+call.Name)
+		lines = append(lines, describeArguments(call.ArgumentList())...)
+	}
+
+	if metadata := q.RequestMetadata(); len(metadata) > 0 {
+		lines = append(lines, "  for    the job's requestMetadata")
+		lines = append(lines, describeArguments(metadata)...)
 	}
 
 	for _, field := range q.Fields {
@@ -67,15 +73,14 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	return strings.Join(lines, "\n")
 }
 
-// describeCall returns the name of a tool, and a table of its arguments.
-func describeCall(call forms.Call) []string {
-	arguments := call.ArgumentList()
+// describeArguments returns a table of names and values.
+func describeArguments(arguments []forms.Argument) []string {
 	width := 0
 	for _, a := range arguments {
 		width = max(width, len(a.Name))
 	}
 
-	lines := []string{"  call   " + call.Name}
+	var lines []string
 	for _, a := range arguments {
 		lines = append(lines, fmt.Sprintf("           %-*s  %s", width, a.Name, a.Value))
 	}

@@ -99,15 +99,16 @@ func (e *PartError) Unwrap() error { return e.Err }
 //
 // Any change to the output must be conditional on envelope.Encoding. See record.LatestEncoding.
 func Build(d *v1alpha1.Delegation, envelope record.Envelope, source Source) (*Message, error) {
-	return BuildAs(d, d.Spec.Message, envelope, source)
+	return BuildAs(d, d.Spec.JobSpec, envelope, source)
 }
 
-// BuildAs is like Build, but sends an encoded form of spec.message. The spec still identifies the message.
+// BuildAs is like Build, but takes what it sends from another spec, such as that of a reply which was encoded for its
+// question. The original spec still identifies the message.
 func BuildAs(
-	original *v1alpha1.Delegation, encoded v1alpha1.MessageTemplate, envelope record.Envelope, source Source,
+	original *v1alpha1.Delegation, sent v1alpha1.JobSpec, envelope record.Envelope, source Source,
 ) (*Message, error) {
 	d := new(*original)
-	d.Spec.Message = encoded
+	d.Spec.JobSpec = sent
 
 	builder := partsBuilder{source: source, hmacs: map[int][]byte{}}
 	for i, spec := range d.Spec.Message.Parts {

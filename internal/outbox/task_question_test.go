@@ -558,3 +558,17 @@ func showsLatestQuestion(want shownQuestion) func(*testing.T, observed) {
 		}
 	}
 }
+
+func TestAQuestionWithOnlyDataIsNotAdvisedADecision(t *testing.T) {
+	w := newWorld(t)
+	w.BindTask(v1alpha1.TaskStateWorking)
+
+	w.Poll(askingTask(`{"pending":"refund"}`, func(task *wire.Task) { task.MessageParts[0].MediaType = "application/json" }))
+
+	w.Expect(testCase{
+		wantPhase:        v1alpha1.PhaseInputRequired,
+		wantReason:       v1alpha1.ReasonInputRequired,
+		wantMessage:      []string{"reply with the data", "add a text"},
+		wantNotInMessage: []string{"approve"},
+	})
+}

@@ -77,6 +77,8 @@ type traits struct {
 	asksInHistory bool
 	// asksWithForm makes the agent ask with ADK's tool confirmation. Like ADK, it also continues after any other reply.
 	asksWithForm bool
+	// private keeps other namespaces from using the RemoteAgent.
+	private bool
 	// hidesHistory makes the agent return its tasks without a history.
 	hidesHistory bool
 	// rateLimit is what the gateway enforces. The operator knows only what limits declares.
@@ -177,13 +179,15 @@ func (w *world) listAgents() []*agent {
 	return w.agents
 }
 
-// register creates the agent's RemoteAgent, which all namespaces may use.
+// register creates the agent's RemoteAgent.
 func (a *agent) register() *agent {
 	spec := v1alpha1.RemoteAgentSpec{
 		Interfaces: []v1alpha1.AgentInterface{{URL: "http://" + a.address + "/a2a"}},
 		Delivery:   a.limits,
 	}
-	spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll
+	if !a.private {
+		spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll
+	}
 	spec.Contract.TaskLookup.Mode = a.lookup
 	spec.Updates.PollInterval.Duration = a.pollInterval
 	if a.promisesInCard {

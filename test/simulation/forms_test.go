@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 )
 
 // This file has an agent's form, the replies in words that users write for it, and the oracle for those.
@@ -73,6 +74,61 @@ var formScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		a.expectDecisions(true)
+	},
+	"reply is sent with its job's request metadata": func(w *world) {
+		a := w.askWithForm(traits{}, 1)
+
+		w.answerForm("approval", "approve")
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.expectCustomers("anna", "anna")
+	},
+	"reply's own request metadata replaces its job's": func(w *world) {
+		a := w.askWithForm(traits{}, 1)
+
+		w.answerForm("approval", "approve", forCustomer("ben"))
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.expectCustomers("anna", "ben")
+	},
+	"refinement inherits no request metadata": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "pay"}, forCustomer("anna"))
+
+		a.submit(books, script{Name: "again"}, refining("pay"))
+
+		w.mustAwait(books, "again", v1alpha1.ReasonCompleted)
+		a.expectCustomers("anna", "")
+	},
+	"reply in doubt becomes Unknown if its job is deleted": func(w *world) {
+		a := w.askWithForm(traits{deduplicates: true, private: true}, 1, orphaning)
+		a.loseApproval(w.asData)
+
+		w.deleteAndWait(books, "pay")
+
+		w.mustAwait(books, "approval", v1alpha1.ReasonOutcomeUnknown)
+		w.expectNeverRefused("approval")
+	},
+	"reply in doubt is not sent for the customer of another job with the same name": func(w *world) {
+		a := w.askWithForm(traits{deduplicates: true, private: true}, 1, orphaning)
+		a.loseApproval(w.asData)
+
+		w.deleteAndWait(books, "pay")
+		a.submitAs(books, "pay", script{Name: "other", Work: time.Minute}, forCustomer("ben"))
+
+		w.mustAwait(books, "approval", v1alpha1.ReasonOutcomeUnknown)
+		w.expectNeverRefused("approval")
+		a.expectDecisions()
+	},
+	"reply in doubt keeps its body if its job is deleted and applied again": func(w *world) {
+		a := w.askWithForm(traits{deduplicates: true, private: true}, 1, orphaning)
+		a.loseApproval(w.asData)
+
+		w.deleteAndWait(books, "pay")
+		a.submit(books, script{Name: "pay", Work: time.Minute, Questions: 1}, payOptions...)
+		time.Sleep(10 * time.Minute) // the recovery ends
+
+		w.expectNeverRefused("approval")
 	},
 	"job shows its result soon after a crash during a blocking reply": func(w *world) {
 		a := w.askWithForm(traits{deduplicates: true}, 1)
@@ -153,13 +209,16 @@ func lostWordsCountAtMostOnce(kind traits, disaster func(*world)) func(*world) {
 	}
 }
 
+// payOptions are those of the job "pay".
+var payOptions = []option{withMessageID("m-1"), forCustomer("anna")}
+
 // askWithForm submits the job "pay" to a blocking agent with a form, and waits for its first question.
 func (w *world) askWithForm(kind traits, questions int, options ...option) *agent {
 	kind.holdsResponse = true
 	kind.asksWithForm = true
 	a := w.setUp(kind)
 
-	a.submit(books, script{Name: "pay", Work: time.Minute, Questions: questions}, append(options, withMessageID("m-1"))...)
+	a.submit(books, script{Name: "pay", Work: time.Minute, Questions: questions}, slices.Concat(payOptions, options)...)
 	w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 	return a
 }
@@ -172,28 +231,39 @@ func (a *agent) deliverApproval() {
 }
 
 // loseApproval returns when the reply "approval" is in doubt, and hasn't reached the agent.
-func (a *agent) loseApproval() {
+func (a *agent) loseApproval(options ...option) {
 	a.refuseMessages(http.StatusBadGateway, 5*time.Second)
-	a.w.answerForm("approval", "approve")
+	a.w.answerForm("approval", "approve", options...)
 	a.w.mustAwait(books, "approval", v1alpha1.ReasonRecovering)
 	a.expectDecisions()
 }
 
 // answerForm replies to the latest question of the job "pay".
-func (w *world) answerForm(name, text string) {
+func (w *world) answerForm(name, text string, options ...option) {
 	job := w.get(books, "pay")
-	w.replyInWords(name, job, job.Status.LatestQuestion(), text)
+	w.replyInWords(name, job, job.Status.LatestQuestion(), text, options...)
 }
 
 // replyInWords applies the manifest of a reply.
-func (w *world) replyInWords(name string, job *v1alpha1.Delegation, question *v1alpha1.Question, text string) {
+func (w *world) replyInWords(name string, job *v1alpha1.Delegation, question *v1alpha1.Question, text string, options ...option) {
 	var spec v1alpha1.DelegationSpec
 	spec.AgentRef = job.Spec.AgentRef
 	spec.MessageID = "m-" + name
 	spec.Continues = &v1alpha1.QuestionReference{Name: job.Name, Digest: question.Digest}
 	spec.Message.Parts = []v1alpha1.Part{{Text: &text}}
+	for _, option := range options {
+		option(&spec)
+	}
 
 	w.create(delegations, job.Namespace, name, nil, spec)
+}
+
+// asData adds the data part that the plugin would write to an approval, which the manager then sends as it is.
+func (w *world) asData(s *v1alpha1.DelegationSpec) {
+	question := w.get(books, "pay").Status.LatestQuestion()
+	request := forms.ReadQuestion(question, []byte(forms.StoredRequest(question).Text))
+	encoded := mustGet(request.Encode(forms.Answer{Decision: forms.Approve}))
+	s.Message.Parts = append(s.Message.Parts, encoded.Parts...)
 }
 
 // replyWithAnyOf applies a reply with a new name, and one of some texts.
@@ -217,6 +287,16 @@ func (a *agent) expectDecisions(want ...bool) {
 	}
 
 	a.w.expect(slices.Equal(got, want), "the agent has acted on the decisions %v; want %v", got, want)
+}
+
+// expectCustomers expects the request metadata of the messages that have arrived to name these customers.
+func (a *agent) expectCustomers(want ...string) {
+	var got []string
+	for _, arrived := range a.listArrivals() {
+		got = append(got, arrived.metadata.Get("customer").Str)
+	}
+
+	a.w.expect(slices.Equal(got, want), "the messages were for the customers %q; want %q", got, want)
 }
 
 // expectNeverRefused expects that no version of a reply has told its author to correct it.
@@ -264,7 +344,7 @@ func (h *history) checkReplyBodies(a *agent) {
 			continue
 		}
 
-		body := arrived.message.Raw
+		body := arrived.message.Raw + arrived.metadata.Raw
 		if earlier, ok := bodies[arrived.messageID]; ok && earlier != body {
 			h.violate(promiseOneBody, "a reply is sent as %s, and at %s as %s", earlier, h.when(arrived.at), body)
 		}

@@ -78,8 +78,10 @@ func (g *gateway) hasLostTrackOf(c call) bool {
 type arrival struct {
 	messageID string
 	message   gjson.Result
-	at        time.Time
-	isReply   bool
+	// metadata is that of the request.
+	metadata gjson.Result
+	at       time.Time
+	isReply  bool
 	// downSince is since when the gateway had responded to everything with 503 or a login page; zero if it was up.
 	downSince time.Time
 }
@@ -397,6 +399,7 @@ func (a *agent) recordArrival(c call) {
 	arrived := arrival{
 		messageID: c.subject(),
 		message:   c.params.Get("message"),
+		metadata:  c.params.Get("metadata"),
 		at:        time.Now(),
 		isReply:   c.isReply(),
 		downSince: a.gateway.page.downSince,

@@ -124,7 +124,7 @@ func (t team) runJobs() {
 func (t team) converse() {
 	s := t.inventScript("")
 	s.Questions = 1 + t.IntN(2)
-	t.submit(s)
+	t.submit(s, forCustomer(t.name))
 	t.mayInterfere(s.Name)
 
 	for range s.Questions {

@@ -109,6 +109,9 @@ func (o outcome) failIfBroken(t *testing.T, seed uint64) {
 // setUp starts a manager, and an agent that all namespaces share.
 func (w *world) setUp(traits traits) *agent {
 	w.startManager()
+	if traits.private {
+		return w.startAgent(books, "own", traits).register()
+	}
 	return w.startSharedAgent(traits)
 }
 

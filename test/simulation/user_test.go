@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -78,6 +79,13 @@ type option func(*v1alpha1.DelegationSpec)
 func withMessageID(id string) option { return func(s *v1alpha1.DelegationSpec) { s.MessageID = id } }
 
 func inContext(id string) option { return func(s *v1alpha1.DelegationSpec) { s.ContextID = id } }
+
+// forCustomer sets the request metadata.
+func forCustomer(id string) option {
+	return func(s *v1alpha1.DelegationSpec) {
+		s.RequestMetadata = &apiextensionsv1.JSON{Raw: fmt.Appendf(nil, `{"customer":%q}`, id)}
+	}
+}
 
 func withRetries(limit int32) option {
 	return func(s *v1alpha1.DelegationSpec) { s.Retry = &v1alpha1.RetryPolicy{Limit: limit} }

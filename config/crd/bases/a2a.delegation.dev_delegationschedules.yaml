@@ -553,7 +553,8 @@ spec:
                       requestMetadata:
                         description: |-
                           requestMetadata is sent as the metadata of the request (A2A 1.0, SendMessageRequest), which many frameworks pass
-                          to the agent instead of the message's metadata. Replies and refinements don't inherit it.
+                          to the agent instead of the message's metadata. A reply without it is sent with its job's, so that an approved
+                          tool runs with the same values. A refinement doesn't inherit it.
                           It counts toward the message's limit of 1 MiB, and is immutable.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true

@@ -15,4 +15,5 @@
 //
 // The workarounds for one framework are in its quirks file, such as quirks_adk.go, and decodeResults calls them last.
 // Each names the version that needs it, and has a test with a response of the real framework in testdata.
+// Only the removal of private state, which has to come first, is in private_state.go.
 package decode

@@ -103,6 +103,8 @@ type Request struct {
 	SendsBoolean bool
 	// Empty is true if the question has no text, no form and no attachment.
 	Empty bool
+	// DataOnly is true if the question has nothing but data of no known form, so that a Decision can't be encoded.
+	DataOnly bool
 	// HandwrittenOnly is true if the request is unreadable or of an unknown type, so that nothing can be encoded.
 	HandwrittenOnly bool
 
@@ -173,6 +175,11 @@ func (c Call) ArgumentList() []Argument {
 	}
 
 	return arguments
+}
+
+// ListMembers returns the members of a JSON object, escaped for display like the arguments of a call.
+func ListMembers(value []byte) []Argument {
+	return Call{Arguments: formatJSON(string(value))}.ArgumentList()
 }
 
 // Describe renders the request and the agent's text for display. The tool calls and their count come first, where the

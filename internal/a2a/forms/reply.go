@@ -34,7 +34,7 @@ type Answer struct {
 	Decision Decision
 	// Values maps field names to their values. Empty strings are ignored.
 	Values map[string][]string
-	// Text answers a plain question or a form's only field. Otherwise it is a comment.
+	// Text answers a plain question or a form's only field. Otherwise it is the reason for a rejection.
 	Text string
 	// Message holds additional parts and metadata. Without a Decision or Values, it may be a handwritten reply.
 	Message v1alpha1.MessageTemplate
@@ -45,7 +45,11 @@ type Answer struct {
 // object is a JSON object.
 type object = map[string]any
 
-var errNoDecision = answerError("decision", "the agent asks for approval", "approve or reject")
+var (
+	errNoDecision       = answerError("decision", "the agent asks for approval", "approve or reject")
+	errApprovalWithText = answerError("text", "an approval takes no text or file, which the agent may ignore",
+		"approve without it, or reject and give the reason")
+)
 
 // Encode converts an answer to the message that the agent expects. If the answer doesn't fit the request, it returns
 // an error that is suitable for display to the user.
@@ -81,6 +85,9 @@ func (r *Request) normalizeAnswer(answer *Answer) error {
 	if err := r.validateDecision(answer.Decision); err != nil {
 		return err
 	}
+	if r.isApprovalWithText(answer) {
+		return errApprovalWithText
+	}
 
 	normalized := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(answer.Values)) {
@@ -114,6 +121,20 @@ func (r *Request) validateDecision(decision Decision) error {
 		return answerError("decision", "the agent doesn't ask for approval", "provide the values that it asks for")
 	}
 	return nil
+}
+
+// isApprovalWithText reports whether an answer approves, and has any further text or file. ADK 2.17 ignores such a
+// condition and runs the tool in full, and an agent that compares words takes it for a no.
+func (r *Request) isApprovalWithText(answer *Answer) bool {
+	firstLine, further, _ := strings.Cut(strings.TrimSpace(answer.Text), "\n")
+
+	typedApproval := answer.Decision == "" && len(r.Fields) == 0 && ParseDecision(firstLine) == Approve
+	if !typedApproval {
+		further = firstLine
+	}
+
+	hasOtherPart := slices.ContainsFunc(answer.Message.Parts, func(part v1alpha1.Part) bool { return !hasData(part) })
+	return (answer.Decision == Approve || typedApproval) && (further != "" || hasOtherPart)
 }
 
 // normalizeValues returns the non-empty values, or an error if the field doesn't accept them.
@@ -207,8 +228,8 @@ func (a *Answer) setMetadata(key string, value any) error {
 	return err
 }
 
-// textIsValue reports whether the answer's text is the value of the form's only field. Text that accompanies a decision
-// is a comment instead.
+// textIsValue reports whether the answer's text is the value of the form's only field. Text that accompanies a
+// rejection is its reason instead.
 func (r *Request) textIsValue(answer *Answer) bool {
 	return len(r.Fields) == 1 && answer.isTextOnly()
 }

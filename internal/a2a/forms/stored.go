@@ -39,6 +39,9 @@ func ReadQuestion(question *v1alpha1.Question, content []byte) Request {
 	if strings.TrimSpace(question.Preview) == "" && !slices.ContainsFunc(question.Output(), hasContent) {
 		return Request{Empty: true, checkText: refuseBlindDecision}
 	}
+	if question.DataOnly {
+		return Request{DataOnly: true, checkText: refuseDecision}
+	}
 	return Request{}
 }
 

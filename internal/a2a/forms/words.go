@@ -20,6 +20,7 @@ import (
 //	the question               the words
 //	asks for an approval       approve alone, or reject with a reason in further parts
 //	has one field with a type  are that field's value
+//	has only unknown data      are sent as written, unless they are approve or reject
 //	takes text                 are sent as written, unless the agent may take a no for a yes
 
 var (
@@ -37,6 +38,8 @@ var (
 		"cancel the job, or send the data that the agent's code expects")
 	errBlindApproval = errors.New("the question is empty, so there is nothing to approve; " +
 		"reply with the text or data that the agent expects")
+	errUnknownForm = errors.New("the question is data of an unknown form, so its agent may ignore approve and reject; " +
+		"reply with the data that it expects, or have the agent add a text to its question")
 )
 
 // evidentNo matches a text that begins with a refusal. It catches slips; no list of words can be complete.
@@ -164,6 +167,16 @@ func refuseBlindDecision(text string) error {
 		return errBlindApproval
 	}
 	return refuseNo(text)
+}
+
+// refuseDecision is for a form that this package doesn't know. kagent 0.10 takes the word approve for a new request,
+// and completes the task without the tool.
+func refuseDecision(text string) error {
+	firstLine, _, _ := strings.Cut(text, "\n")
+	if ParseDecision(firstLine) != "" {
+		return errUnknownForm
+	}
+	return nil
 }
 
 func inlineTexts(parts []v1alpha1.Part) []string {

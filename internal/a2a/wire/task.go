@@ -4,6 +4,7 @@
 package wire
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -55,6 +56,28 @@ type Task struct {
 // HasStatusMessage reports whether MessageParts holds the parts of an actual status message.
 func (t *Task) HasStatusMessage() bool {
 	return len(t.MessageParts) > 0 && !t.MessageFromHistory
+}
+
+// AsksWithDataOnly reports whether the parts that Message quotes are all data, apart from thoughts and blank texts. The
+// request of a known form doesn't count as data, because it has a filename.
+func (t *Task) AsksWithDataOnly() bool {
+	parts := t.MessageParts
+	if t.MessageFromResult && len(t.Artifacts) > 0 {
+		parts = t.Artifacts[len(t.Artifacts)-1].Parts
+	}
+
+	hasData := false
+	for _, part := range parts {
+		blank := part.URL == "" && len(bytes.TrimSpace(part.Content)) == 0
+		if blank || part.Kind == PartThought {
+			continue
+		}
+		if part.MediaType != "application/json" || part.Filename != "" {
+			return false
+		}
+		hasData = true
+	}
+	return hasData
 }
 
 // UnreadArtifactCount returns a lower bound on the number of artifacts that weren't read completely.

@@ -35,6 +35,10 @@ const (
 	// RateLimitAdvice ends each report that a 429 causes.
 	RateLimitAdvice = "If this recurs, set the RemoteAgent's spec.delivery.requestsPerMinute to the agent's limit"
 
+	// UnknownFormAdvice follows a question that has nothing but data.
+	UnknownFormAdvice = "The question is data of an unknown form: reply with the data that the agent expects, " +
+		"or have the agent add a text"
+
 	// ApprovalAdvice follows any other question.
 	ApprovalAdvice = "If it asks for an approval, the reply's text is approve or reject"
 

@@ -251,7 +251,20 @@ func (q *Question) ApprovalRefusal() string {
 	if q.Empty {
 		return "the question is empty, so there is nothing to approve"
 	}
+	if q.DataOnly {
+		return "the question is data of an unknown form, which can be approved in words only if the agent adds a text"
+	}
 	return ""
+}
+
+// RequestMetadata returns the job's spec.requestMetadata for display. A reply is sent with it, so it may determine for
+// whom an approved tool runs.
+func (q *Question) RequestMetadata() []forms.Argument {
+	metadata := q.Delegation.Spec.RequestMetadata
+	if metadata == nil {
+		return nil
+	}
+	return forms.ListMembers(metadata.Raw)
 }
 
 // ReplyName returns the name that Build gives the reply.

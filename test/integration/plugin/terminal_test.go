@@ -217,7 +217,7 @@ func TestApprovalAtTheTerminalTakesNoCondition(t *testing.T) {
 	tty.await("call   drain_node")
 
 	tty.answer("Type approve", "approve only in staging")
-	tty.await("An approval takes no text")
+	tty.await("an approval takes no text")
 
 	tty.answer("Type approve", "approve")
 	tty.requireExit(exitSuccess)

@@ -469,7 +469,8 @@ spec:
               requestMetadata:
                 description: |-
                   requestMetadata is sent as the metadata of the request (A2A 1.0, SendMessageRequest), which many frameworks pass
-                  to the agent instead of the message's metadata. Replies and refinements don't inherit it.
+                  to the agent instead of the message's metadata. A reply without it is sent with its job's, so that an approved
+                  tool runs with the same values. A refinement doesn't inherit it.
                   It counts toward the message's limit of 1 MiB, and is immutable.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -1392,6 +1393,11 @@ spec:
                       x-kubernetes-list-map-keys:
                       - name
                       x-kubernetes-list-type: map
+                    dataOnly:
+                      description: |-
+                        dataOnly is true if the question has nothing but data, in a form that the operator doesn't know. The replies
+                        approve and reject are then refused, because the agent may ignore them.
+                      type: boolean
                     digest:
                       description: |-
                         digest identifies the question, for use in a reply's spec.continues.digest. It has 16 hexadecimal digits, and is
