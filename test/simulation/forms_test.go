@@ -116,7 +116,7 @@ var formScenarios = map[string]func(*world){
 		w.deleteAndWait(books, "pay")
 		a.submitAs(books, "pay", script{Name: "other", Work: time.Minute}, forCustomer("ben"))
 
-		w.mustAwait(books, "approval", v1alpha1.ReasonOutcomeUnknown)
+		w.mustAwait(books, "approval", v1alpha1.ReasonJournalInvalid)
 		w.expectNeverRefused("approval")
 		a.expectDecisions()
 	},

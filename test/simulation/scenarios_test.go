@@ -106,7 +106,7 @@ func (o outcome) failIfBroken(t *testing.T, seed uint64) {
 	}
 }
 
-// setUp starts a manager, and an agent that all namespaces share.
+// setUp starts a manager, and an agent that all namespaces share unless it is private.
 func (w *world) setUp(traits traits) *agent {
 	w.startManager()
 	if traits.private {
