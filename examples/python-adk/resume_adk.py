@@ -4,6 +4,7 @@
 """Makes ADK continue its work when resume.py repeats a message. Copy this file into your project.
 
 On its own, ADK 2.17 treats a repeated request as a new turn, and completes the task on a repeated approval.
+It also accepts an approval as the first message of another task, which this adapter rejects.
 """
 
 import logging
@@ -13,6 +14,7 @@ from contextlib import aclosing
 from a2a.server.agent_execution import RequestContext
 from a2a.server.events import EventQueue
 from a2a.server.tasks import TaskUpdater
+from a2a.types import Part
 from google.adk import Event, Runner
 from google.adk.a2a.converters.part_converter import A2APartToGenAIPartConverter
 from google.adk.a2a.converters.request_converter import AgentRunRequest, convert_a2a_request_to_agent_run_request
@@ -64,10 +66,21 @@ class AppExecutor(A2aAgentExecutor):
         super().__init__(runner=_ResumingRunner(app=app, session_service=sessions), config=config, use_legacy=True)
 
     async def execute(self, context: RequestContext, event_queue: EventQueue) -> None:
-        if context.current_task.artifacts:  # the only artifact is the result, which ADK would add a second time
-            await TaskUpdater(event_queue, context.task_id, context.context_id).complete()
+        updater = TaskUpdater(event_queue, context.task_id, context.context_id)
+
+        if _starts_task_with_tool_part(context):
+            cause = "A new task can't start with a tool's call or response. Reply to the task that asked."
+            await updater.reject(updater.new_agent_message([Part(text=cause)]))
+        elif context.current_task.artifacts:  # the only artifact is the result, which ADK would add a second time
+            await updater.complete()
         else:
             await super().execute(context, event_queue)
+
+
+def _starts_task_with_tool_part(context: RequestContext) -> bool:
+    """ADK 2.17 acts on a confirmation in any task of the context, so whoever may start a task could approve."""
+    is_first = context.message.message_id == context.current_task.history[0].message_id
+    return is_first and any("adk_type" in part.metadata for part in context.message.parts)
 
 
 def _tagged_request(context: RequestContext, part_converter: A2APartToGenAIPartConverter) -> AgentRunRequest:
