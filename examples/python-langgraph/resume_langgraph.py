@@ -11,7 +11,7 @@ import json
 from a2a.server.agent_execution import AgentExecutor, RequestContext
 from a2a.server.events import EventQueue
 from a2a.server.tasks import TaskUpdater
-from a2a.types import Message, Part
+from a2a.types import Message, Part, Task
 from google.protobuf.json_format import MessageToJson
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
 from langgraph.graph.state import CompiledStateGraph
@@ -40,7 +40,7 @@ class GraphExecutor(AgentExecutor):
         output = await self.graph.ainvoke(graph_input, config, durability="sync")
 
         if interrupts := output.get("__interrupt__"):
-            await updater.requires_input(_question(updater, interrupts[0]))
+            await updater.requires_input(_question(updater, context.current_task, interrupts[0]))
         else:
             await updater.add_artifact([Part(text=output["messages"][-1].text)], artifact_id="result", name="result")
             await updater.complete()
@@ -49,7 +49,7 @@ class GraphExecutor(AgentExecutor):
         await TaskUpdater(event_queue, context.task_id, context.context_id).cancel()
 
     async def _input(self, context: RequestContext, config: dict) -> dict | Command | None:
-        """Returns the graph's input, or None if it already has the message and continues from its checkpoint."""
+        """Returns the graph's input, or None to continue from its checkpoint, which repeats an open question."""
         if not await self._last_checkpoint(config, config["metadata"]):
             ending = _end_of_unfinished_task(await self._last_checkpoint(config))
             return {"messages": [*ending, HumanMessage(_text(context.message))]}
@@ -79,25 +79,41 @@ def _end_of_unfinished_task(state: StateSnapshot | None) -> list[BaseMessage]:
 
 
 def _resume_command(context: RequestContext, state: StateSnapshot) -> Command | None:
+    decision = _decision(context.message)
+    if decision is None:
+        return None
+
     # A reply resumes only the interrupt that the user saw. Otherwise a repeated approval would approve the next call.
-    asked = [m.metadata["interrupt"] for m in context.current_task.history if "interrupt" in m.metadata]
     for interrupt in state.interrupts:
-        if interrupt.id in asked[-1:]:
-            return Command(resume={interrupt.id: _decisions(context.message, interrupt)})
+        if interrupt.id == _last_asked(context.current_task):
+            return Command(resume={interrupt.id: {"decisions": [decision] * len(interrupt.value["action_requests"])}})
     return None
 
 
-def _question(updater: TaskUpdater, interrupt: Interrupt) -> Message:
+def _decision(reply: Message) -> dict | None:
+    """Returns None for a reply that decides nothing, such as "approve" with a condition in a second part."""
+    match [part.text.strip().lower() for part in reply.parts]:
+        case ["approve"]:
+            return {"type": "approve"}
+        case ["reject", *_]:
+            return {"type": "reject", "message": _text(reply)}
+    return None
+
+
+def _last_asked(task: Task) -> str | None:
+    """Returns the id of the interrupt in the task's latest question."""
+    asked = [m.metadata["interrupt"] for m in task.history if "interrupt" in m.metadata]
+    return asked[-1] if asked else None
+
+
+def _question(updater: TaskUpdater, task: Task, interrupt: Interrupt) -> Message:
     requests = interrupt.value["action_requests"]
     calls = [f"{request['name']} {json.dumps(request['args'], ensure_ascii=False)}" for request in requests]
-    return updater.new_agent_message([Part(text=f"Approve {' and '.join(calls)}?")], {"interrupt": interrupt.id})
 
-
-def _decisions(reply: Message, interrupt: Interrupt) -> dict:
-    # Anything but the word alone is a no, such as "approve" with a condition in a second part.
-    is_approved = [part.text.strip().lower() for part in reply.parts] == ["approve"]
-    decision = {"type": "approve"} if is_approved else {"type": "reject", "message": _text(reply)}
-    return {"decisions": [decision] * len(interrupt.value["action_requests"])}
+    text = f"Approve {' and '.join(calls)}?"
+    if interrupt.id == _last_asked(task):
+        text += ' Reply "approve" alone, or "reject" with any reason in a second part.'
+    return updater.new_agent_message([Part(text=text)], {"interrupt": interrupt.id})
 
 
 def _text(message: Message) -> str:

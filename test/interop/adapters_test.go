@@ -77,7 +77,7 @@ func TestPythonAdapters(t *testing.T) {
 
 			s.reply("sofa", "approve", "but only half")
 
-			// ADK's question is a form, so the operator refuses the reply. LangGraph's adapter takes it as a no.
+			// ADK's question is a form, so the operator refuses the reply. LangGraph's adapter asks again.
 			s.Await("sofa", "to end", hasEnded)
 			assert.Equal(s.t, "bookings", s.shop.bookings(), map[string]int{shipLampPath: 1, refundDeskPath: 1})
 		},
@@ -126,6 +126,25 @@ func TestPythonGraphTakesRepliesAfterDroppingTheRequest(t *testing.T) {
 	s.reply("sofa", "reject")
 
 	s.awaitSettled(1)
+}
+
+func TestPythonGraphAsksAgainUntilAReplyDecides(t *testing.T) {
+	requireAgent(t, langGraphExample.directory)
+	s := newSettlement(t, langGraphExample)
+	s.start(s.program())
+
+	s.Create(s.ReplyTo("comment", "settle", s.awaitQuestion(1).Digest, "approve").Text("Checked, fine").Build())
+	s.Create(s.ReplyTo("prose", "settle", s.awaitQuestion(2).Digest, "Yes, go ahead").Build())
+
+	question := s.awaitQuestion(3)
+	assert.Contains(t, "question", question.Preview, `Approve refund {"order": "desk"}? Reply "approve" alone`)
+	assert.Equal(t, "bookings before the approval", s.shop.bookings(), map[string]int{shipLampPath: 1})
+
+	s.reply("desk", "approve")
+	s.reply("sofa", "reject", "It was used")
+
+	s.AwaitPhase("settle", v1alpha1.PhaseCompleted)
+	assert.Equal(t, "bookings", s.shop.bookings(), map[string]int{shipLampPath: 1, refundDeskPath: 1})
 }
 
 func TestPythonADKResumesAToolAfterACallbackChangesState(t *testing.T) {
@@ -249,6 +268,17 @@ func (s *settlement) reply(order, text string, furtherTexts ...string) {
 	s.Create(reply.Build())
 }
 
+// awaitQuestion returns the job's question with a number, once it is open.
+func (s *settlement) awaitQuestion(number int32) *v1alpha1.Question {
+	s.t.Helper()
+
+	d := s.Await("settle", fmt.Sprintf("to ask question %d", number), func(d *v1alpha1.Delegation) bool {
+		question := d.Status.OpenQuestion()
+		return question != nil && question.Number == number
+	})
+	return d.Status.OpenQuestion()
+}
+
 // awaitSettled requires that the job completes with the lamp shipped, and only the desk refunded.
 func (s *settlement) awaitSettled(wantRefundCalls int) {
 	s.t.Helper()
@@ -265,19 +295,7 @@ func (s *settlement) awaitSettled(wantRefundCalls int) {
 func (s *settlement) taskAtAgent(id string) string {
 	s.t.Helper()
 
-	call := fmt.Sprintf(`{"jsonrpc": "2.0", "id": 1, "method": "GetTask", "params": {"id": %q}}`, id)
-	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, "http://"+s.address+"/a2a", strings.NewReader(call))
-	must(s.t, err)
-	request.Header.Set("Content-Type", "application/json")
-	request.Header.Set("A2A-Version", "1.0")
-
-	response, err := http.DefaultClient.Do(request)
-	must(s.t, err)
-	defer func() { _ = response.Body.Close() }()
-
-	body, err := io.ReadAll(response.Body)
-	must(s.t, err)
-	return string(body)
+	return callAgent(s.t, s.address, "GetTask", fmt.Sprintf(`{"id": %q}`, id)).Raw
 }
 
 // settlingModel chooses its turn by the number of tool results, so it never repeats a call that has one.
