@@ -33,6 +33,20 @@ def config_map_ref(job, artifact):
     return json.loads(kubectl_as_admin("get", "delegation", job, f"-ojsonpath={{.status.{artifact}.configMapRef}}"))
 
 
+def replies_to(job):
+    delegations = json.loads(kubectl_as_admin("get", "delegations", "-ojson"))["items"]
+    return [d["metadata"]["name"] for d in delegations if d["spec"].get("continues", {}).get("name") == job]
+
+
+def prevent_self_approval(agent, is_on):
+    """Returns once the operator has seen the change."""
+    patch = json.dumps({"spec": {"preventSelfApproval": is_on}})
+    generation = kubectl_as_admin(
+        "patch", "remoteagent", agent, "--type=merge", f"--patch={patch}", "-ojsonpath={.metadata.generation}"
+    )
+    kubectl_as_admin("wait", "remoteagent", agent, f"--for=jsonpath={{.status.observedGeneration}}={generation}")
+
+
 class DelegationsTest(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
         asyncio.get_running_loop().set_debug(False)
@@ -72,6 +86,13 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
             with self.subTest(agent=agent, text=text), self.assertRaises(KeyInUse):
                 await self.jobs.submit("used", agent, text)
 
+    async def test_a_key_is_refused_for_other_request_metadata(self):
+        await self.jobs.submit("customer", "scripted", "first", request_metadata={"customer": "c-1"})
+
+        for other in ({"customer": "c-2"}, None):
+            with self.subTest(request_metadata=other), self.assertRaises(KeyInUse):
+                await self.jobs.submit("customer", "scripted", "first", request_metadata=other)
+
     async def test_a_key_stays_used_after_its_job_is_deleted(self):
         job = await self.jobs.submit("deleted", "scripted", "first now")
         await self.jobs.result(job)
@@ -109,6 +130,12 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
 
                 self.assertIn(f'"{order}"', question.text)
 
+    async def test_a_question_has_the_request_metadata_of_its_job(self):
+        job = await self.jobs.submit("for-whom", "scripted", "whom ask=Pay?", request_metadata={"customer": "c-1"})
+        await self.jobs.wait(job)
+
+        self.assertEqual((await self.question_of(job)).request_metadata, {"customer": "c-1"})
+
     async def test_a_forged_question_has_no_text(self):
         question = await self.ask("forged ask=" + "why" * 2000, agent="scripted")
         ref = config_map_ref(question.job, "questions[0].artifacts[0]")
@@ -136,6 +163,33 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         await self.jobs.approve(question.job, question.digest, user=ANNA)
 
         self.assertEqual((await self.question_of(question.job)).text, "Second")
+
+    async def test_concurrent_approvals_create_one_reply(self):
+        question = await self.ask("Refund order 26")
+
+        await asyncio.gather(*(self.jobs.approve(question.job, question.digest, user=ANNA) for _ in range(5)))
+
+        self.assertEqual(await self.jobs.wait(question.job), "Completed")
+        self.assertEqual(replies_to(question.job), [f"{question.job}-reply-1"])
+        self.assertEqual(count(26, "refunded"), 1)
+
+    async def test_a_user_can_approve_again_after_a_reply_has_failed(self):
+        prevent_self_approval("scripted", True)
+        question = await self.ask("again ask=Pay?", agent="scripted", user=BEN)
+        await self.assert_unsuccessful("SelfApproval", self.jobs.approve(question.job, question.digest, user=BEN))
+        prevent_self_approval("scripted", False)
+
+        await self.jobs.approve(question.job, question.digest, user=BEN)
+        await self.jobs.approve(question.job, question.digest, user=BEN)
+
+        self.assertEqual(await self.jobs.wait(question.job), "Completed")
+        self.assertEqual(replies_to(question.job), [f"{question.job}-reply-1", f"{question.job}-reply-1-2"])
+
+    async def test_a_reply_to_an_unknown_question_is_refused(self):
+        question = await self.ask("unknown ask=Pay?", agent="scripted")
+        other_digest = "f" * len(question.digest)
+
+        await self.assert_unsuccessful("QuestionClosed", self.jobs.approve(question.job, other_digest, user=ANNA))
 
     async def test_only_a_second_person_can_approve(self):
         question = await self.ask("Refund order 23", user=BEN)
