@@ -17,13 +17,18 @@ func testPythonAgentGuide(in *installation) {
 	in.t.Cleanup(func() { in.cleanUp("kubectl", "delete", "namespace", namespace, "--timeout=10m") })
 	in.deployScriptedModel(namespace)
 
-	term := in.books.OpenTerminal("examples/python-adk/deploy", "overlay", "$MODEL_URL", "http://model")
+	term := in.books.OpenTerminal(
+		"examples/python-adk/deploy", "overlay",
+		"$MODEL_URL", "http://model",
+		"delegation-operator-system", in.system,
+	)
 	term.Paste(fmt.Sprintf("ln -s %q/examples .", harness.Root(in.t)))
 	term.Paste(fmt.Sprintf("mkdir overlay; cp %q overlay/kustomization.yaml", in.render("python-adk.yaml", nil)))
 	term.Paste("export KUBECONFIG=$PWD/.local/kubeconfig PATH=$PWD/bin:$PATH")
 	term.Paste("kubectl config set-context --current --namespace " + namespace)
 
 	term.Follow(harness.ReadGuide(in.t, harness.PythonAgentGuide)[2:]...)
+	term.Follow(harness.ReadGuide(in.t, harness.CertificateGuide)...)
 
 	var events map[string]int
 	in.readJSON(in.callService("GET", namespace, "model", "orders/42"), &events)

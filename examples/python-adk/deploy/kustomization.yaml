@@ -2,6 +2,7 @@
 namespace: shop # also part of the cardURL in agent.yaml
 resources:
 - agent.yaml
+- network-policy.yaml
 components:
 - ../../dedup-proxy/sidecar
 patches:

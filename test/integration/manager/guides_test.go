@@ -46,7 +46,7 @@ func TestGuides(t *testing.T) {
 	slots := make(chan struct{}, 6)
 	skipped := []string{
 		uninstallGuide, harness.LargeResultGuide, harness.ConfidentialGuide, harness.ChannelGuide,
-		harness.SidecarGuide, harness.PythonAgentGuide,
+		harness.SidecarGuide, harness.PythonAgentGuide, harness.CertificateGuide,
 	}
 	for _, section := range sections {
 		if slices.Contains(skipped, section.Title) {

@@ -18,6 +18,7 @@ const (
 	ChannelGuide      = "Post the nightly report to a channel"
 	SidecarGuide      = "Add the sidecar"
 	PythonAgentGuide  = "Deploy the tutorial's agent"
+	CertificateGuide  = "Require a client certificate"
 )
 
 // guideNamespace is the namespace that the guides use in their examples.
