@@ -98,9 +98,18 @@ func encodeURLElicitation(answer *Answer, id string) error {
 }
 
 func parseAskUser(stored gjson.Result) Request {
-	var request Request
-	for i, question := range stored.Get("questions").Array() {
-		request.Fields = append(request.Fields, Field{
+	request := Request{Fields: askUserFields(stored.Get("questions"))}
+
+	id := cmp.Or(stored.Get("nested.tools.0.id").Str, stored.Get("id").Str)
+	request.encode = func(answer *Answer) error { return encodeAskUser(answer, &request, id) }
+	return request
+}
+
+// askUserFields returns a field for each question of kagent's ask_user tool.
+func askUserFields(questions gjson.Result) []Field {
+	var fields []Field
+	for i, question := range questions.Array() {
+		fields = append(fields, Field{
 			Name:     strconv.Itoa(i + 1),
 			Label:    question.Get("question").Str,
 			Type:     "string",
@@ -109,34 +118,44 @@ func parseAskUser(stored gjson.Result) Request {
 			Required: true,
 		})
 	}
-
-	id := cmp.Or(stored.Get("nested.tools.0.id").Str, stored.Get("id").Str)
-	request.encode = func(answer *Answer) error { return encodeAskUser(answer, &request, id) }
-	return request
+	return fields
 }
 
 func encodeAskUser(answer *Answer, request *Request, id string) error {
-	// The text is not validated, because kagent also accepts an answer that isn't among the choices.
-	if request.textIsValue(answer) {
-		answer.Values[request.Fields[0].Name] = []string{answer.Text}
-	}
-
-	var responses []object
-	var summaries []string
-	for _, field := range request.Fields {
-		values := answer.Values[field.Name]
-		if len(values) == 0 {
-			return missingFieldError(field.Name)
-		}
-
-		responses = append(responses, object{"answer": values})
-		summaries = append(summaries, strings.Join(values, ", "))
+	responses, err := request.askUserResponses(answer)
+	if err != nil {
+		return err
 	}
 
 	// A message must have at least one part.
+	var summaries []string
+	for _, field := range request.Fields {
+		summaries = append(summaries, strings.Join(answer.Values[field.Name], ", "))
+	}
 	answer.Text = cmp.Or(answer.Text, strings.Join(summaries, "; "))
 
 	return setHITLPayload(answer, object{"type": "ask_user_response", "id": id, "answers": responses})
+}
+
+// askUserResponses returns the response to each field of askUserFields. If the answer's text is the value, it moves to
+// answer.Values.
+func (r *Request) askUserResponses(answer *Answer) ([]object, error) {
+	// The text is not validated, because kagent also accepts an answer that isn't among the choices.
+	if r.textIsValue(answer) {
+		answer.Values[r.Fields[0].Name] = []string{answer.Text}
+		answer.Text = ""
+	}
+
+	var responses []object
+	for _, field := range r.Fields {
+		values := answer.Values[field.Name]
+		if len(values) == 0 {
+			return nil, missingFieldError(field.Name)
+		}
+		responses = append(responses, object{"answer": values})
+	}
+
+	return responses, nil
 }
 
 // setHITLPayload puts the payload into the message metadata, and adds the decision and the text as parts.

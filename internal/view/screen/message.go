@@ -40,8 +40,8 @@ func describeMessage(d *v1alpha1.Delegation) string {
 // IsPlainText reports whether a part is a text and not a file.
 func IsPlainText(p v1alpha1.Part) bool { return p.Text != nil && p.Filename == "" }
 
-// DescribeConfirmation returns a reply in ADK's form as "approved" or "rejected: COMMENT". It is empty for other
-// messages.
+// DescribeConfirmation returns a reply in ADK's or kagent's form as "approved" or "rejected: COMMENT". It is empty for
+// other messages.
 func DescribeConfirmation(d *v1alpha1.Delegation) string {
 	var data []string
 	for _, p := range d.Spec.Message.Parts {

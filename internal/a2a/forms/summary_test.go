@@ -26,6 +26,16 @@ func TestOnlyAPlainConfirmationIsDescribedInWords(t *testing.T) {
 		"a reply that is cut off has none":    {data: rejection + " " + start},
 		"an approval with a payload has none": {data: start + `true,"payload":{"amount":900}}}`},
 		"an empty reply has none":             {data: ""},
+
+		"kagent's approval has a summary":  {data: `{"decision_type":"approve"}`, want: "approved"},
+		"kagent's rejection has a summary": {data: `{"decision_type":"reject"}`, want: "rejected"},
+		"kagent's rejection keeps its reason": {
+			data: `{"decision_type":"reject","rejection_reason":"It is \"too late\""}`,
+			want: `rejected: It is "too late"`,
+		},
+		"a rejection with answers has none, because kagent takes it for an approval": {
+			data: `{"ask_user_answers":[],"decision_type":"reject"}`,
+		},
 	}
 
 	for name, tc := range tests {
