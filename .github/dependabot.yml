@@ -67,6 +67,14 @@ updates:
   schedule: {interval: monthly}
   groups: {crewai: {patterns: ["*"]}}
 - package-ecosystem: uv
+  directory: /test/interop/python/kagent-adk
+  schedule: {interval: monthly}
+  groups: {kagent-adk: {patterns: ["*"]}}
+- package-ecosystem: uv
+  directory: /test/interop/python/kagent-langgraph
+  schedule: {interval: monthly}
+  groups: {kagent-langgraph: {patterns: ["*"]}}
+- package-ecosystem: uv
   directory: /test/interop/python/langgraph
   schedule: {interval: monthly}
   groups: {langgraph: {patterns: ["*"]}}

@@ -21,6 +21,7 @@ type framework struct {
 var frameworks = []*framework{
 	adkExample, langGraphExample,
 	adkPython, langGraph, strandsPython, pydanticAI, agentFramework, ag2, crewAI, agno, openAIAgents,
+	kagentADK, kagentLangGraph,
 	adk, mastra, strands, voltAgent,
 }
 
@@ -147,6 +148,29 @@ var openAIAgents = &framework{
 	env:         []string{"OPENAI_AGENTS_DISABLE_TRACING=1"},
 }
 
+var kagentADK = &framework{
+	title:       "kagent's ADK runtime",
+	directory:   "test/interop/python/kagent-adk",
+	program:     "agent.py",
+	mainPackage: "kagent-adk",
+	deviations: map[string]exception{
+		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
+		"lost-response": {want: "Unknown", why: listsNoTasks},
+	},
+}
+
+var kagentLangGraph = &framework{
+	title:       "kagent's LangGraph runtime",
+	directory:   "test/interop/python/kagent-langgraph",
+	program:     "agent.py",
+	mainPackage: "kagent-langgraph",
+	deviations: map[string]exception{
+		"fail":          {want: "Failed, without the model's error", why: kagentHidesError},
+		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
+		"lost-response": {want: "Unknown", why: listsNoTasks},
+	},
+}
+
 var adk = &framework{
 	title:       "ADK JS",
 	directory:   "examples/adk",
@@ -223,12 +247,13 @@ const (
 		"The tool doesn't run. Don't use `needsApproval` over A2A; approve before you delegate."
 
 	hidesError          = "The framework doesn't pass the error's message on. Read the agent's log."
+	kagentHidesError    = "The runtime puts the error's message only into metadata, which the job doesn't show. Read the agent's log."
 	strandsHidesFailure = "Strands JS leaves the task working after the model has failed. " +
 		"Set `spec.activeDeadlineSeconds`, and read the agent's log."
 	voltFailsCall = "VoltAgent responds with an internal error instead of a failed task, so tools may have run. " +
 		"The Delegation becomes `Unknown` with the error. Check the effects, then use `kubectl delegation resolve`."
 
-	refusesCancel = "ADK JS and Strands JS can't cancel a task. " +
+	refusesCancel = "The framework can't cancel a task. " +
 		"The Delegation says so, and follows the task to its end. Stop the work at the agent."
 	ignoresCancel = "The framework reports the task as canceled, but lets the model and its tools continue. " +
 		"Check the effects, and require an approval for a tool that must not run after a cancel."

@@ -1,0 +1,6 @@
+apiVersion: a2a.delegation.dev/v1alpha1
+kind: RemoteAgent
+metadata:
+  name: kagent-langgraph
+spec:
+  cardURL: http://127.0.0.1:8000
