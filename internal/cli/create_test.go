@@ -78,6 +78,10 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 			flags: `--text a --metadata {"k":1} --extension u`,
 			want:  `"extensions":["u"],"metadata":{"k":1}`,
 		},
+		"sets the request's metadata": {
+			flags: `--text a --request-metadata {"customer":"c-17"}`,
+			want:  `"requestMetadata":{"customer":"c-17"}`,
+		},
 		"accepts the largest 64-bit integer": {
 			flags: `--data {"n":9223372036854775807}`,
 			want:  `"data":{"n":9`,

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -174,6 +176,21 @@ func TestInboxOffersNoReplyToAFormThatItCannotRead(t *testing.T) {
 	page := s.linkOf("anna")("inbox/mine")
 	awaitPage(t, page, "You can't reply here", "--part JSON")
 	assert.Omits(t, "page", request(t, page, "").body, `<form id="reply-`)
+}
+
+func TestInboxShowsTheRequestMetadataBesideTheQuestion(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build())
+
+	s.ask(s.Script("mine", "ask=Refund?").With(func(spec *v1alpha1.DelegationSpec) {
+		spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"customer":"c-17"}`)}
+	}))
+
+	page := s.linkOf("ben")("inbox/mine")
+	awaitPage(t, page, `<form id="reply-`)
+	expectPageText(t, page, "Refund?", "request metadata", "customer", "c-17")
 }
 
 func TestAgentThatTakesNoWorkIsNotShownAsReady(t *testing.T) {
