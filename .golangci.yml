@@ -154,9 +154,10 @@ linters:
           - "!$test"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: wire and egress import only the API}
-        schedule-is-pure:
+        schedule-and-expect-are-pure:
           list-mode: lax
           files:
+          - "**/internal/expect/*.go"
           - "**/internal/schedule/*.go"
           - "!$test"
           deny:
@@ -176,7 +177,7 @@ linters:
     generated: lax
     rules:
     - linters: [forbidigo]
-      path-except: internal/(outbox|record|schedule)/
+      path-except: internal/(expect|outbox|record|schedule)/
     - linters: [forbidigo]
       path: _test\.go
     # Tests may use 140 columns, so that most table rows fit on one line.

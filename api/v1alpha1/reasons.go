@@ -180,6 +180,9 @@ const (
 const (
 	// ReasonFailed means that the agent has reported that the task failed.
 	ReasonFailed Reason = "Failed"
+	// ReasonExpectationNotMet means that the agent has reported success without the evidence that spec.expect names.
+	// The work may have been done.
+	ReasonExpectationNotMet Reason = "ExpectationNotMet"
 	// ReasonRejected means that the agent or the operator refused the message. The operator does so, for example, if
 	// the spec refers to a Delegation that can't provide what is needed.
 	ReasonRejected Reason = "Rejected"
@@ -264,6 +267,7 @@ var reasonClasses = map[Reason]Class{
 	ReasonRunAsks:           ClassReady,
 
 	ReasonFailed:                 ClassFailed,
+	ReasonExpectationNotMet:      ClassFailed,
 	ReasonRejected:               ClassFailed,
 	ReasonCanceledByAgent:        ClassFailed,
 	ReasonCanceledByDeletion:     ClassFailed,

@@ -193,6 +193,8 @@ func (r *Reconciler) decide(ctx context.Context, rc *reconciliation) outbox.Step
 		nextPoll = rc.agent.TrackTask(d, jobsQueued, r.isReplySending(rc))
 	}
 
+	rc.checkExpectation()
+
 	input := r.decisionInput(rc)
 	input.JobsQueued = jobsQueued
 	input.NextPoll = nextPoll

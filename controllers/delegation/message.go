@@ -14,6 +14,8 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/message"
@@ -102,6 +104,10 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 			"spec.output.store is Bucket, but %v. Then the message is sent", results.ErrNoBucket)
 	}
 
+	if err := expect.Validate(d.Spec.Expect); err != nil && record.Read(d).IsUnsent() {
+		return nil, newInputError(v1alpha1.ReasonInvalidSpec, "expectation too large", "%v", err)
+	}
+
 	// Without its question, a reply may be sent only if that repeats the body of an earlier attempt.
 	if misfit != nil && !wasAttempted(d, built.Digest) {
 		body := outbox.Body{Problem: misfit, Content: built.Content}
@@ -111,9 +117,14 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 	return &builtMessage{
 		uid:      d.UID,
 		envelope: envelope,
-		body:     outbox.Body{Digest: built.Digest, Content: built.Content, Inputs: built.Inputs},
-		request:  built.Request,
-		bytes:    cache.InlineBytes(&spec) + built.InputBytes,
+		body: outbox.Body{
+			Digest:    built.Digest,
+			Content:   built.Content,
+			Inputs:    built.Inputs,
+			Rejection: forms.IsRejection(d.Spec.Message),
+		},
+		request: built.Request,
+		bytes:   cache.InlineBytes(&spec) + built.InputBytes,
 	}, nil
 }
 

@@ -140,12 +140,14 @@ func (rc *reconciliation) verifyResponse(
 
 	envelope := call.Envelope
 
-	// The history shows whether the task belongs to an earlier Delegation with the same messageId.
+	// The history shows whether the task belongs to an earlier Delegation with the same messageId, and what its tools
+	// have returned.
 	lacksHistory := response.Task != nil && len(response.Task.UserMessages) == 0
 	if call.NeedsHistory && lacksHistory {
 		polled := agent.GetTask(ctx, response.Task.ID).Task
 		if polled != nil && polled.State == response.Task.State {
 			response.Task.UserMessages = polled.UserMessages
+			response.Task.ToolReports = polled.ToolReports
 		}
 	}
 

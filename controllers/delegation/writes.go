@@ -194,11 +194,16 @@ func (r *Reconciler) storeResults(
 		return nil, nil
 	}
 
-	stored, err := r.resultStore().Save(ctx, d, results.Returned{
+	returned := results.Returned{
 		Result:       &response.Result,
 		ContentLost:  response.ContentLost,
 		Confidential: rc.isConfidential(),
-	})
+	}
+	if response.Verdict.IsFor(d) {
+		returned.Tools = response.Verdict.Tools
+	}
+
+	stored, err := r.resultStore().Save(ctx, d, returned)
 	if err == nil {
 		return stored, nil
 	}

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file cleans up after a finished Delegation: it applies the TTLs, removes the finalizer on deletion, and keeps
-// observedGeneration current.
+// observedGeneration current. It also lets a user overrule an unmet expectation.
 
 // NextFromSummary returns the next step for a Delegation whose lifecycle is [record.Done]. Most of these need no status
 // update, so a summary is enough. If the status has to change or a receipt is due, the step is [ReadObject].
@@ -68,6 +69,10 @@ func (dec *decision) planCleanup() Step {
 		return step
 	}
 
+	if resolution := dec.applicableResolution(); resolution != nil {
+		return dec.planOverrule(resolution)
+	}
+
 	step := NextFromSummary(summary, dec.Now, dec.Related.HasDependents)
 	if step == (Delete{}) {
 		return step
@@ -82,6 +87,17 @@ func (dec *decision) planCleanup() Step {
 		return dec.planObservedGeneration()
 	}
 	return step
+}
+
+// planOverrule completes a job that has failed its expectation, because a user has found the work done. That is the
+// only resolution that applies to a finished job. The results stay.
+func (dec *decision) planOverrule(resolution *v1alpha1.Resolution) Step {
+	draft := dec.newDraft()
+	dec.setResolution(draft, resolution)
+	draft.Delivery.LastError = v1alpha1.DeliveryError{}
+	draft.applyReport(dec.explainResolution(text.Done, draft))
+
+	return dec.planUpdate(draft, Wait{})
 }
 
 // planObservedGeneration returns the update that acknowledges a spec change of a finished Delegation.
@@ -145,7 +161,7 @@ func (dec *decision) hasExpiryBegun() bool {
 func dropPreviews(status *v1alpha1.DelegationStatus) {
 	status.Result.Preview = ""
 
-	if status.Phase == v1alpha1.PhaseCompleted {
+	if status.Phase == v1alpha1.PhaseCompleted || status.State == v1alpha1.TaskStateCompleted {
 		status.StateMessage = ""
 	}
 

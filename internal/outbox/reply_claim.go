@@ -22,7 +22,7 @@ func (dec replyDecision) requireClaim() Step {
 
 	job := dec.Related.Job.Record.Delegation
 	status := job.Status.DeepCopy()
-	status.LatestQuestion().Reply = record.NewReply(dec.Delegation)
+	status.LatestQuestion().Reply = dec.newClaim()
 
 	if status.Reason() == v1alpha1.ReasonInputRequired {
 		// The job would make the same change in explainQuestion, at the cost of another write.
@@ -33,6 +33,13 @@ func (dec replyDecision) requireClaim() Step {
 	}
 
 	return UpdateJob{Job: job, Update: Update{Status: *status}, ForSend: true}
+}
+
+// newClaim returns this reply's entry for a question of its job. The message must be built.
+func (dec replyDecision) newClaim() *v1alpha1.Reply {
+	claim := record.NewReply(dec.Delegation)
+	claim.Rejection = dec.Body.Rejection
+	return claim
 }
 
 // ownClaim returns this reply's claim on any of the job's questions, or nil if it has none.

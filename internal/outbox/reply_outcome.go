@@ -211,7 +211,7 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 		if !canReclaim {
 			return nil
 		}
-		question.Reply = record.NewReply(dec.Delegation)
+		question.Reply = dec.newClaim()
 	}
 	dec.markReplied(marked, question)
 

@@ -67,6 +67,17 @@ func TestSummaryOfATask(t *testing.T) {
 			state: v1alpha1.TaskStateAuthRequired,
 			want:  "the task is waiting for credentials",
 		},
+		"omits the agent's progress if results aren't stored": {
+			state:   v1alpha1.TaskStateWorking,
+			store:   v1alpha1.OutputNone,
+			message: "The total is 42",
+		},
+		"shows a failure even if results aren't stored": {
+			state:   v1alpha1.TaskStateFailed,
+			store:   v1alpha1.OutputNone,
+			message: "It is locked.",
+			want:    "It is locked.",
+		},
 		"omits the agent's words if results go to a bucket": {
 			state:   v1alpha1.TaskStateFailed,
 			store:   v1alpha1.OutputBucket,

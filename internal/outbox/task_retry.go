@@ -20,11 +20,11 @@ import (
 // maxRetryHistory is the maximum length of status.retryHistory. The oldest entries are dropped first.
 const maxRetryHistory = 100
 
-// applyRetryPolicy keeps a job Pending after its task has ended without completing, if spec.retry allows another task
-// or a retry may already exist at the agent. This way a failure phase is always final. It reports whether it kept the
-// job Pending.
+// applyRetryPolicy keeps a job Pending after its task has ended without success, if spec.retry allows another task or a
+// retry may already exist at the agent. This way a failure phase is always final. It reports whether it kept the job
+// Pending.
 func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
-	if !draft.State.Terminal() || draft.State == v1alpha1.TaskStateCompleted {
+	if !draft.State.Terminal() || draft.hasSucceeded() {
 		return false
 	}
 
@@ -175,7 +175,8 @@ func (dec jobDecision) nextRetry() record.Retry {
 // needsNewID reports whether the agent couldn't start a task for the latest messageId. If a lookup has just found the
 // task of an unresolved id, the retry keeps that id, and so binds the task.
 func (dec jobDecision) needsNewID() bool {
-	if dec.status.TaskID != "" || dec.record.Predecessor().Task != "" {
+	accepted := dec.status.TaskID != "" || dec.status.Delivery.State == v1alpha1.DeliveryAccepted
+	if accepted || dec.record.Predecessor().Task != "" {
 		return true
 	}
 	return dec.record.IsIDUnresolved() && dec.lookupMatch() == nil
@@ -228,9 +229,9 @@ func (dec jobDecision) retryHistoryEntry() v1alpha1.RetryRecord {
 	status := dec.status
 	lastError := status.Delivery.LastError
 
-	// The message of a task that hasn't ended reports its progress, not the cause of the failure.
+	// The message of any other task reports its progress or is its result.
 	cause := cmp.Or(lastError.Message, lastError.Code)
-	if status.State.Terminal() {
+	if status.State.Terminal() && status.State != v1alpha1.TaskStateCompleted {
 		cause = cmp.Or(status.StateMessage, cause)
 	}
 
@@ -248,6 +249,8 @@ func reasonForRetry(status *v1alpha1.DelegationStatus) v1alpha1.Reason {
 	switch {
 	case status.Phase.Finished():
 		return status.Reason()
+	case status.State == v1alpha1.TaskStateCompleted:
+		return v1alpha1.ReasonExpectationNotMet
 	case status.State.Terminal():
 		return classifyState(status.State).Reason
 	case status.TaskID != "":

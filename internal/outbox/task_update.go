@@ -185,10 +185,7 @@ func (dec jobDecision) setTask(draft *statusDraft, result *CallResult, sentID st
 		return
 	}
 
-	retryPending := dec.applyRetryPolicy(draft)
-	if !retryPending {
-		draft.applyReport(dec.explainIfNoResult(draft, result, dec.explainEnd(draft)))
-	}
+	dec.applyEnd(draft, result)
 }
 
 // stateTime returns the value for status.stateTime, which is nil if the task has no timestamp.
@@ -200,14 +197,19 @@ func stateTime(task *wire.Task) *metav1.MicroTime {
 }
 
 // stateMessage returns the value for status.stateMessage. It is empty for a question, whose text is in
-// status.questions. It is also empty if results go to a bucket, because the text may quote them.
+// status.questions. The agent's words may quote its results, so they are left out if those aren't stored in the
+// cluster. With the store None, the status is the only place for the cause of a failure.
 func (dec jobDecision) stateMessage(task *wire.Task) string {
-	if task.State.Interrupted() || dec.spec.Output.Store == v1alpha1.OutputBucket {
+	store := dec.spec.Output.Store
+	failed := classifyState(task.State).Phase.Retryable()
+	explainsFailure := failed && !task.MessageFromHistory
+
+	hidden := store == v1alpha1.OutputBucket || (store == v1alpha1.OutputNone && !explainsFailure)
+	if hidden || task.State.Interrupted() {
 		return ""
 	}
 
 	// The history may end with mere progress, which must not look like the cause of the failure.
-	failed := classifyState(task.State).Phase.Retryable()
 	if failed && task.MessageFromHistory && task.Message != "" {
 		return textutil.Excerpt("no reason given; last words: "+task.Message, maxStateMessageBytes)
 	}

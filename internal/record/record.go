@@ -180,8 +180,8 @@ func (r *Record) endedWithDirectMessage() bool {
 		return false
 	}
 
-	completedByAgent := r.End.Phase == v1alpha1.PhaseCompleted && r.End.Delivery == v1alpha1.DeliveryAccepted
-	return completedByAgent && r.End.Task == ""
+	completed := r.End.Phase == v1alpha1.PhaseCompleted || r.End.Reason == v1alpha1.ReasonExpectationNotMet
+	return completed && r.End.Delivery == v1alpha1.DeliveryAccepted && r.End.Task == ""
 }
 
 // IsFinished is equivalent to Read(d).Lifecycle.IsFinished(), but parses the journal only if the job has failed.

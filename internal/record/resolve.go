@@ -33,6 +33,9 @@ func (r *Record) NextResolution(action v1alpha1.ResolutionAction) v1alpha1.Resol
 // ExplainRefusedResolution returns why the operator ignores a resolution, or an empty string if it applies. Whether a
 // task can be adopted also depends on the agent.
 func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string {
+	if r.HasUnmetExpectation() && resolution.Action == v1alpha1.ResolutionDone {
+		return r.explainStaleResolution(resolution)
+	}
 	if r.Lifecycle != Active {
 		return fmt.Sprintf("the Delegation is %s", r.Status.Phase)
 	}
@@ -55,6 +58,12 @@ func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string
 	}
 
 	return r.explainStaleResolution(resolution)
+}
+
+// HasUnmetExpectation reports whether a job has failed because of spec.expect, and no retry is pending. Unlike any
+// other finished job, it can still be resolved as Done.
+func (r *Record) HasUnmetExpectation() bool {
+	return r.Lifecycle.IsFinished() && r.Status.Reason() == v1alpha1.ReasonExpectationNotMet
 }
 
 // explainStaleResolution returns why a resolution is about an earlier situation, or an empty string if it isn't.

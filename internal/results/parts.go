@@ -81,6 +81,15 @@ func Collect(result *wire.Result, earlier Turns) []Part {
 	return slices.Concat(output, messageOutput, steps, messageSteps, metadata)
 }
 
+// MainContent returns the content of the part that Collect marks as the main result, or nil if there is none.
+func MainContent(result *wire.Result, earlier Turns) []byte {
+	parts := Collect(result, earlier)
+	if main := mainIndex(parts); main >= 0 {
+		return parts[main].Content
+	}
+	return nil
+}
+
 func collectDirectMessage(parts []wire.ArtifactPart) []Part {
 	output, steps := separateSteps(newParts("", "response", parts), nil, nil)
 	markMain(output)

@@ -211,6 +211,54 @@ spec:
                     and seconds such as 1h30m
                   rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                     && duration(self) >= duration('1s')
+              expect:
+                description: |-
+                  expect names the evidence of the job's work. If the agent reports success without it, the job is Failed with the
+                  reason ExpectationNotMet. The work may have been done then, so retry doesn't apply.
+                  It is limited to 8 KiB. Changing it doesn't affect a Delegation that has finished.
+                minProperties: 1
+                properties:
+                  data:
+                    description: data is a pattern for the JSON object that the main
+                      result is or ends with, or else for the last data part.
+                    minProperties: 1
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  text:
+                    description: text must occur in the main result. The comparison
+                      is case-sensitive.
+                    maxLength: 256
+                    minLength: 1
+                    type: string
+                  tools:
+                    description: |-
+                      tools are results that the agent's framework must have reported for this task. Unlike data and text, a model
+                      can't make them up. Not every framework reports its tools.
+                    items:
+                      description: ExpectedTool is one result of a tool.
+                      properties:
+                        name:
+                          description: name is the name of the tool.
+                          maxLength: 128
+                          minLength: 1
+                          type: string
+                        response:
+                          description: |-
+                            response is a pattern for what the tool returned, without ADK's or MCP's wrapper, and with JSON text parsed.
+                            Anything but an object appears as {result: VALUE}. A report that is marked as an error never matches.
+                            It is required, because a call that was rejected or has failed is reported under the same name.
+                          minProperties: 1
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      - response
+                      type: object
+                    maxItems: 16
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: atomic
+                type: object
               inputTimeout:
                 description: |-
                   inputTimeout limits each wait for a reply or for credentials, counted from the question's time in
@@ -696,6 +744,9 @@ spec:
               message: 'a reply belongs to one question and can''t be retried: set
                 retry on the Delegation that asks'
               rule: '!has(self.continues) || !has(self.retry)'
+            - fieldPath: .expect
+              message: 'a reply has no result: set expect on the Delegation that asks'
+              rule: '!has(self.continues) || !has(self.expect)'
             - fieldPath: .retryRequest
               message: 'a reply belongs to one question and can''t be retried: create
                 a new reply'
@@ -1013,8 +1064,9 @@ spec:
                     format: date-time
                     type: string
                   lastError:
-                    description: lastError describes why the latest attempt or lookup
-                      failed. It is absent once the agent has the message.
+                    description: |-
+                      lastError describes why the latest attempt or lookup failed. It is absent once the agent has the message,
+                      unless it names the part of spec.expect that doesn't hold.
                     properties:
                       code:
                         description: code is a machine-readable cause, such as ConnectionFailed,
@@ -1509,6 +1561,11 @@ spec:
                             It never shows content that comes from valueFrom.
                           maxLength: 1024
                           type: string
+                        rejection:
+                          description: rejection is true if the reply rejects what
+                            the agent has asked, in words or in a form that the operator
+                            knows.
+                          type: boolean
                         time:
                           description: |-
                             time is when the operator learned that the agent has accepted the reply. While it is absent, the question becomes
@@ -1562,8 +1619,9 @@ spec:
                       steps. Files, data, thoughts and the status message don't count.
                     type: boolean
                   preview:
-                    description: preview is the beginning of the result, at most 1
-                      KiB. It is absent unless spec.output.store is ConfigMap.
+                    description: |-
+                      preview is the beginning of the result, at most 1 KiB. It ends with "…" if the result is longer.
+                      It is absent unless spec.output.store is ConfigMap.
                     maxLength: 4096
                     type: string
                 required:
@@ -1624,6 +1682,7 @@ spec:
                   stateMessage is a preview of the message that the agent sent with that state, at most 1 KiB.
                   If that message is an open question, it is in status.question instead.
                   If a task fails without a message, this field has its last words, which are labeled as such.
+                  It is absent if spec.output.store is Bucket. With None, it only explains a failure.
                 maxLength: 4096
                 type: string
               stateTime:

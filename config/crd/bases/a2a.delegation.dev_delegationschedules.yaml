@@ -317,6 +317,55 @@ spec:
                             minutes and seconds such as 1h30m
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                             && duration(self) >= duration('1s')
+                      expect:
+                        description: |-
+                          expect names the evidence of the job's work. If the agent reports success without it, the job is Failed with the
+                          reason ExpectationNotMet. The work may have been done then, so retry doesn't apply.
+                          It is limited to 8 KiB. Changing it doesn't affect a Delegation that has finished.
+                        minProperties: 1
+                        properties:
+                          data:
+                            description: data is a pattern for the JSON object that
+                              the main result is or ends with, or else for the last
+                              data part.
+                            minProperties: 1
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          text:
+                            description: text must occur in the main result. The comparison
+                              is case-sensitive.
+                            maxLength: 256
+                            minLength: 1
+                            type: string
+                          tools:
+                            description: |-
+                              tools are results that the agent's framework must have reported for this task. Unlike data and text, a model
+                              can't make them up. Not every framework reports its tools.
+                            items:
+                              description: ExpectedTool is one result of a tool.
+                              properties:
+                                name:
+                                  description: name is the name of the tool.
+                                  maxLength: 128
+                                  minLength: 1
+                                  type: string
+                                response:
+                                  description: |-
+                                    response is a pattern for what the tool returned, without ADK's or MCP's wrapper, and with JSON text parsed.
+                                    Anything but an object appears as {result: VALUE}. A report that is marked as an error never matches.
+                                    It is required, because a call that was rejected or has failed is reported under the same name.
+                                  minProperties: 1
+                                  type: object
+                                  x-kubernetes-preserve-unknown-fields: true
+                              required:
+                              - name
+                              - response
+                              type: object
+                            maxItems: 16
+                            minItems: 1
+                            type: array
+                            x-kubernetes-list-type: atomic
+                        type: object
                       inputTimeout:
                         description: |-
                           inputTimeout limits each wait for a reply or for credentials, counted from the question's time in

@@ -11,7 +11,7 @@
 //  1. WithoutPrivateState removes the frameworks' private state from the body, and ParseJSON parses the rest.
 //  2. find.go locates the task in the wrappers that agents and gateways add.
 //  3. task.go reads its IDs, its state and the message IDs in its history.
-//  4. results.go reads its message and its artifacts, with parts.go, question.go and history.go.
+//  4. results.go reads its message and its artifacts, with parts.go, question.go, history.go and tools.go.
 //
 // The workarounds for one framework are in its quirks file, such as quirks_adk.go, and decodeResults calls them last.
 // Each names the version that needs it, and has a test with a response of the real framework in testdata.

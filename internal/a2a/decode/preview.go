@@ -4,6 +4,7 @@
 package decode
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -15,12 +16,16 @@ import (
 // A preview is an excerpt of what the agent said, for display in a status.
 
 // messagePreview returns an excerpt of a message's text and data for display, omitting the model's thoughts.
+// Of a tool's call or result it shows only the name.
 func messagePreview(message Object, maxBytes int) string {
 	var lines []string
 	message.ForEach("parts", func(value gjson.Result) bool {
 		part := AsObject(value)
-		if decodePartKind(part.Get("metadata")) == wire.PartThought {
-			return true
+		if kind := decodePartKind(part.Get("metadata")); kind != "" {
+			if step := describeStep(kind, part.Get("data")); step != "" {
+				lines = append(lines, step)
+			}
+			return len(lines) < maxParts
 		}
 
 		if value.Str != "" {
@@ -37,6 +42,20 @@ func messagePreview(message Object, maxBytes int) string {
 	})
 
 	return strings.Clone(textutil.Excerpt(strings.Join(lines, "\n"), maxBytes))
+}
+
+// describeStep names the tool of an intermediate step, whose data may be confidential. It returns "" for a thought.
+func describeStep(kind wire.PartKind, data gjson.Result) string {
+	tool := cmp.Or(decodeName(data.Get("name")), "a tool")
+
+	switch kind {
+	case wire.PartToolCall:
+		return "calling " + tool
+	case wire.PartToolResult:
+		return "called " + tool
+	default:
+		return ""
+	}
 }
 
 // joinedPreview returns an excerpt of a text that the agent may have streamed in fragments.

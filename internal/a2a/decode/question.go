@@ -46,11 +46,20 @@ func decodeQuestion(rawTask Object, task *wire.Task) {
 		return
 	}
 
+	// A pending call that no form explains is the question itself, so its data has to show.
+	if slices.ContainsFunc(task.MessageParts, isToolCall) {
+		task.Message = strings.Clone(textutil.Excerpt(joinTextParts(task.MessageParts, "\n"), maxPreview))
+	}
+
 	// Without a status message, the question is in the last result. See TestQuestionWithoutAMessageIsItsLastArtifact.
 	if task.Message == "" {
 		task.Message = joinedPreview(lastResultParts(task.Artifacts))
 		task.MessageFromResult = task.Message != ""
 	}
+}
+
+func isToolCall(part wire.ArtifactPart) bool {
+	return part.Kind == wire.PartToolCall
 }
 
 // newFormQuestion extracts the pieces of a task in which forms look for a request.
@@ -107,7 +116,7 @@ func canonicalizeData(parts []wire.ArtifactPart, replaced map[string]bool) []wir
 	parts = slices.DeleteFunc(parts, func(part wire.ArtifactPart) bool { return replaced[string(part.Content)] })
 
 	for i, part := range parts {
-		if part.MediaType == "application/json" && part.Filename == "" {
+		if part.IsData() {
 			parts[i].Content = sortMembers(part.Content)
 		}
 	}

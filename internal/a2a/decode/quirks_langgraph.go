@@ -6,6 +6,8 @@ package decode
 import (
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
@@ -48,4 +50,12 @@ func (d *resultsDecoder) replaceLangGraphStockMessage(rawTask Object) {
 	}
 
 	d.setMessageFromHistory(d.decode(answer, ""))
+}
+
+// langGraphToolReports returns the list in which the server reports the results of tools, if a part has one.
+func langGraphToolReports(task *wire.Task, part gjson.Result) gjson.Result {
+	if !isLangGraphTask(task) {
+		return gjson.Result{}
+	}
+	return part.Get("data.tool_results")
 }

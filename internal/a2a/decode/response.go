@@ -151,6 +151,7 @@ func DropPartialResults(result wire.Result) wire.Result {
 	task.History = nil
 	task.OtherTasksHistory = nil
 	task.UserMessages = nil
+	task.ToolReports = nil
 
 	if task.MessageFromHistory {
 		task.Message = ""

@@ -5,13 +5,14 @@ package forms
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// This file recognizes the answer to a form in a message, without knowing the question.
+// This file recognizes the answer to a form in a message, and a rejection, without knowing the question.
 
 // HasAnswer reports whether a message has what a framework takes for the answer to its form. Only a reply may send
 // that: ADK 2.17 and Strands 1.72 act on it in any message of the context, even after the asking task was canceled.
@@ -36,3 +37,49 @@ func isAnswer(part v1alpha1.Part) bool {
 
 // kagentDecisions are the values of decision_type on which kagent 0.10 resumes.
 var kagentDecisions = []string{"approve", "reject", "batch"}
+
+// IsRejection reports whether a reply rejects: with the word reject, or with the data that Encode writes for that.
+func IsRejection(reply v1alpha1.MessageTemplate) bool {
+	firstLine, _, _ := strings.Cut(joinLines(inlineTexts(reply.Parts)), "\n")
+	return ParseDecision(firstLine) == Reject || slices.ContainsFunc(reply.Parts, hasRejection)
+}
+
+// rejections has the value with which each form rejects, by its path in the data.
+var rejections = map[string]string{
+	"response.confirmed":         "false",    // ADK
+	"decision_type":              `"reject"`, // kagent
+	"@this":                      "false",    // LangGraph
+	"decisions.0.type":           `"reject"`, // LangGraph's middleware
+	"interruptResponse.response": "false",    // Strands
+}
+
+func hasRejection(part v1alpha1.Part) bool {
+	if part.Data == nil {
+		return false
+	}
+	data := gjson.ParseBytes(part.Data.Raw)
+
+	// LangGraph wraps the value, and may address it to an interrupt.
+	if resume := data.Get("resume"); resume.Exists() {
+		data = resume
+		for id, value := range resume.ForEach {
+			if interruptID.MatchString(id.Str) {
+				data = value
+			}
+		}
+	}
+
+	for path, value := range rejections {
+		if data.Get(path).Raw == value {
+			return true
+		}
+	}
+
+	// A schema, such as Mastra's, names the property itself.
+	for name, value := range data.ForEach {
+		if approvalName.MatchString(name.Str) && value.Type == gjson.False {
+			return true
+		}
+	}
+	return false
+}

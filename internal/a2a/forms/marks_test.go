@@ -5,6 +5,7 @@ package forms_test
 
 import (
 	"encoding/json"
+	"errors"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -57,4 +58,34 @@ func TestTheAnswerToAFormIsRecognizedWithoutItsQuestion(t *testing.T) {
 			assert.Same(t, "HasAnswer", forms.HasAnswer(message), tc.want)
 		})
 	}
+}
+
+func TestARejectionIsRecognizedInEachForm(t *testing.T) {
+	questions := map[string]string{
+		"ADK":                    askWithADK(),
+		"LangGraph's boolean":    askAsRecorded(t, "langgraph-0.16-boolean"),
+		"LangGraph's middleware": askWithArtifact("Interrupt", `{"data":{"value":{"action_requests":[{"name":"refund"}]}}}`),
+		"LangGraph's schema":     askWithInterrupt(approvalSchema),
+		"Mastra":                 askWith(`{"data":{"suspendPayload":{"toolName":"refund"},"resumeSchema":` + approvalSchema + `}}`),
+		"Strands": askWith(`{"data":{"interrupts":[{"interruptId":"i","name":"strands:human-in-the-loop",
+			"reason":"Approve \"refund\"?\n  Input: {}"}]}}`),
+	}
+
+	for name, question := range questions {
+		t.Run(name, func(t *testing.T) {
+			request := storedRequest(t, readTask(t, question))
+
+			approval, approveErr := request.Encode(approve)
+			rejection, rejectErr := request.Encode(reject)
+
+			assert.Same(t, "error", errors.Join(approveErr, rejectErr), nil)
+			assert.Same(t, "IsRejection of the approval", forms.IsRejection(approval), false)
+			assert.Same(t, "IsRejection of the rejection", forms.IsRejection(rejection), true)
+		})
+	}
+}
+
+func TestARejectionInWordsIsRecognized(t *testing.T) {
+	assert.Same(t, "with a reason", forms.IsRejection(words("Reject", "Too late")), true)
+	assert.Same(t, "other words", forms.IsRejection(words("Reject the second row only")), false)
 }

@@ -63,6 +63,9 @@ const (
 	CodeGatewayTimeout     Code = "GatewayTimeout"
 )
 
+// CodeExpectationNotMet is for a task that has completed without the evidence that its job expects.
+const CodeExpectationNotMet Code = "ExpectationNotMet"
+
 // Codes for replays and lookups.
 const (
 	CodeInProgress        Code = "InProgress"     // the agent is still processing an earlier attempt

@@ -139,6 +139,9 @@ func (r *Result) Size() int {
 	for _, id := range slices.Concat(task.History, task.OtherTasksHistory) {
 		size += entryOverhead + len(id)
 	}
+	for _, report := range task.ToolReports {
+		size += entryOverhead + len(report.Content)
+	}
 	for _, artifact := range task.Artifacts {
 		size += entryOverhead + partsSize(artifact.Parts)
 	}

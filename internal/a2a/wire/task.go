@@ -44,6 +44,9 @@ type Task struct {
 	OtherTasksHistory []string
 	// UserMessages are the messages in History that clients sent, in order and without duplicates.
 	UserMessages []UserMessage
+	// ToolReports are the results of tools that the agent's messages in History report. They are read only for a
+	// completed task.
+	ToolReports []ToolReport
 
 	// Artifacts are the task's results.
 	Artifacts []Artifact
@@ -72,7 +75,7 @@ func (t *Task) AsksWithDataOnly() bool {
 		if blank || part.Kind == PartThought {
 			continue
 		}
-		if part.MediaType != "application/json" || part.Filename != "" {
+		if !part.IsData() {
 			return false
 		}
 		hasData = true
@@ -133,6 +136,14 @@ func (t *Task) HasMessageAfter(id, expected string) bool {
 	return slices.ContainsFunc(t.UserMessages[i+1:], func(m UserMessage) bool { return m.ID != expected })
 }
 
+// ToolReport is a framework's report of what a tool has returned.
+type ToolReport struct {
+	// Content is the report as JSON.
+	Content []byte
+	// UserMessages is how many of the task's UserMessages precede the report.
+	UserMessages int
+}
+
 // UserMessage is a client's message, as it appears in a task's history.
 type UserMessage struct {
 	ID string
@@ -172,6 +183,11 @@ type ArtifactPart struct {
 	Kind PartKind
 	// MetadataDigest is a hash of the metadata of the part and its artifact. It ignores numbers.
 	MetadataDigest uint64
+}
+
+// IsData reports whether the part is an A2A data part, rather than a text or a file.
+func (p ArtifactPart) IsData() bool {
+	return p.MediaType == "application/json" && p.Filename == "" && p.URL == ""
 }
 
 // PartKind distinguishes a model's intermediate steps from its output. It is empty for output.

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -62,6 +63,7 @@ func TrimDelegation(in any) (any, error) {
 	dropped := dropUnusedAnnotations(d)
 	dropped += dropUnusedLabels(d)
 	dropped += dropLargeContent(&d.Spec.JobSpec)
+	dropped += dropLargeExpectation(&d.Spec.JobSpec)
 
 	for _, entry := range d.ManagedFields {
 		dropped += entry.Size()
@@ -164,6 +166,7 @@ func keepVersionAndOwner(obj *metav1.PartialObjectMetadata) {
 // labels count as part of that metadata, because runs inherit them.
 func dropLargeTemplate(sched *v1alpha1.DelegationSchedule) {
 	dropped := dropLargeContent(&sched.Spec.Template.Spec)
+	dropped += dropLargeExpectation(&sched.Spec.Template.Spec)
 
 	metadata := &sched.Spec.Template.Metadata
 	metadataBytes := mapBytes(sched.Labels) + mapBytes(metadata.Labels) + mapBytes(metadata.Annotations)
@@ -193,6 +196,18 @@ func dropLargeContent(spec *v1alpha1.JobSpec) int {
 	for i, part := range spec.Message.Parts {
 		spec.Message.Parts[i] = v1alpha1.Part{ValueFrom: part.ValueFrom}
 	}
+	return size
+}
+
+// dropLargeExpectation empties an expectation that exceeds its limit, and returns the size that it removed. It stays
+// set, so that the job never counts as one without an expectation.
+func dropLargeExpectation(spec *v1alpha1.JobSpec) int {
+	size := expect.Size(spec.Expect)
+	if size <= expect.MaxBytes {
+		return 0
+	}
+
+	spec.Expect = &v1alpha1.Expectation{}
 	return size
 }
 

@@ -59,6 +59,20 @@ var (
 			"Check that the work was done: some agents end a task in this way when a tool needs an approval",
 	}
 
+	CompletedAfterRejection = Template{
+		reason:  v1alpha1.ReasonCompleted,
+		phase:   v1alpha1.PhaseCompleted,
+		summary: "completed after a rejection",
+		message: "the task has completed after reply {reply} rejected its last question",
+	}
+
+	ExpectationNotMet = Template{
+		reason:  v1alpha1.ReasonExpectationNotMet,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "expectation not met: {cause}",
+		message: "expectation not met: the agent reports success, but {cause}. The work may have been done",
+	}
+
 	TaskLost = Template{
 		reason:  v1alpha1.ReasonTaskNotFound,
 		phase:   v1alpha1.PhaseFailed,

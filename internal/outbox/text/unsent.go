@@ -77,7 +77,7 @@ var (
 		phase:    v1alpha1.PhasePending,
 		waitsFor: v1alpha1.WaitsForRetry,
 		summary:  "looking for a retry of the task",
-		message:  "looking for a retry of task {task}, which didn't complete",
+		message:  "looking for a retry of task {task}, which didn't succeed",
 	}
 
 	OtherMessage = Template{

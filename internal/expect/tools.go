@@ -1,0 +1,175 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package expect
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// toolResult is what one call of a tool has returned.
+type toolResult struct {
+	Name string `json:"name"`
+	// Response is a JSON object. It is nil for a tool that the expectation doesn't name.
+	Response json.RawMessage `json:"response,omitempty"`
+	// Error is true if the framework has marked the call as failed.
+	Error bool `json:"error,omitempty"`
+}
+
+// checkTools requires a matching result for each expected tool.
+func checkTools(expected []v1alpha1.ExpectedTool, response Response) *Failure {
+	if len(expected) == 0 {
+		return nil
+	}
+
+	results := readToolResults(response, expected)
+	if len(results) == 0 {
+		return &Failure{Cause: "no result of any tool was reported"}
+	}
+
+	for _, tool := range expected {
+		pattern := parsePattern(tool.Response.Raw)
+		isEvidence := func(result toolResult) bool {
+			return result.Name == tool.Name && !result.Error && matches(pattern, result.Response)
+		}
+
+		if !slices.ContainsFunc(results, isEvidence) {
+			return &Failure{Cause: "no result of the tool " + tool.Name + " matches", Tools: encodeToolResults(results)}
+		}
+	}
+	return nil
+}
+
+// readToolResults returns the distinct results in a response. Only those of the expected tools have their content.
+func readToolResults(response Response, expected []v1alpha1.ExpectedTool) []toolResult {
+	type identity struct {
+		name, response string
+		failed         bool
+	}
+	seen := map[identity]bool{} // a report may be in both the history and an artifact
+
+	var results []toolResult
+	for _, content := range response.toolReports() {
+		report := gjson.ParseBytes(content)
+		result := toolResult{Name: report.Get("name").Str}
+
+		var value string
+		if slices.ContainsFunc(expected, func(tool v1alpha1.ExpectedTool) bool { return tool.Name == result.Name }) {
+			value, result.Error = unwrap(report)
+			result.Response = json.RawMessage(value)
+		}
+
+		id := identity{name: result.Name, response: value, failed: result.Error}
+		if result.Name != "" && !seen[id] {
+			seen[id] = true
+			results = append(results, result)
+		}
+	}
+	return results
+}
+
+// toolReports returns the framework's reports about the job's task, as JSON.
+func (r Response) toolReports() [][]byte {
+	var reports [][]byte
+
+	if task := r.Task; task != nil {
+		// LangGraph's Agent Server 0.16 repeats the earlier messages of a context as the task's own. If the job's
+		// message doesn't show, only the last turn is certain to be its work.
+		start := task.IndexOfUserMessage(r.MessageID)
+		if start < 0 {
+			start = len(task.UserMessages) - 1
+		}
+
+		for _, report := range task.ToolReports {
+			if report.UserMessages > start {
+				reports = append(reports, report.Content)
+			}
+		}
+	}
+
+	for _, part := range r.parts() {
+		if part.Kind == wire.PartToolResult {
+			reports = append(reports, part.Content)
+		}
+	}
+	return reports
+}
+
+// unwrap returns what a tool has returned as a JSON object, and whether the report marks it as an error.
+func unwrap(report gjson.Result) (response string, failed bool) {
+	// ADK 2.17 and kagent 0.10 use the first member, and LangGraph's Agent Server 0.16 the second.
+	value := report.Get("response")
+	if !value.Exists() {
+		value = report.Get("content")
+	}
+	failed = report.Get("status").Str == "error"
+
+	if mcpError := value.Get("isError"); mcpError.IsBool() && value.IsObject() {
+		failed = failed || mcpError.Bool()
+		value = unwrapMCP(value)
+	}
+	value = unwrapADK(value)
+
+	raw := value.Raw
+	if value.Type == gjson.String && isJSON(value.Str) {
+		// The filter for the whole response has seen only a string here.
+		raw = decode.WithoutPrivateState(value.Str)
+	}
+	if !isJSON(raw) {
+		raw = "null"
+	}
+
+	if !gjson.Parse(raw).IsObject() {
+		raw = `{"result":` + raw + "}"
+	}
+	return raw, failed
+}
+
+// unwrapMCP returns the structured content of an MCP CallToolResult, or else its only text.
+func unwrapMCP(result gjson.Result) gjson.Result {
+	if structured := result.Get("structuredContent"); structured.IsObject() {
+		return structured
+	}
+
+	text := result.Get("content.0.text")
+	if text.Exists() && !result.Get("content.1").Exists() {
+		return text
+	}
+	return result
+}
+
+// unwrapADK returns the value of an object whose only member is "result". ADK wraps all but an object in that way.
+func unwrapADK(value gjson.Result) gjson.Result {
+	members := 0
+	value.ForEach(func(_, _ gjson.Result) bool {
+		members++
+		return members < 2
+	})
+
+	if wrapped := value.Get("result"); members == 1 && value.IsObject() && wrapped.Exists() {
+		return wrapped
+	}
+	return value
+}
+
+// encodeToolResults returns a JSON list with one result on each line.
+func encodeToolResults(results []toolResult) []byte {
+	lines := make([][]byte, len(results))
+	for i, result := range results {
+		var line bytes.Buffer
+		encoder := json.NewEncoder(&line)
+		encoder.SetEscapeHTML(false) // a user may copy the values into a pattern
+		_ = encoder.Encode(result)   // each response is valid JSON
+		lines[i] = bytes.TrimSpace(line.Bytes())
+	}
+
+	return slices.Concat([]byte("["), bytes.Join(lines, []byte(",\n")), []byte("]"))
+}
