@@ -14,7 +14,8 @@ const (
 	ConditionReconciling = "Reconciling"
 	ConditionStalled     = "Stalled"
 	// ConditionSucceeded is True for a Completed Delegation, False in any other terminal phase, and Unknown until then.
-	// True means that the work was done, even if its result is missing.
+	// True means that the agent has reported success with the evidence that spec.expect names, or that a user has marked
+	// the job as done. Without spec.expect, it is only the agent's word. The result may be missing.
 	ConditionSucceeded = "Succeeded"
 	// ConditionDelivered indicates whether the agent has the message. It is Unknown while an attempt is in doubt,
 	// and while a job waits to continue from an earlier job with its messageId.
