@@ -139,6 +139,9 @@ var scaffolds = map[string]scaffold{
 	"Pass a result to another agent": {
 		setup: `kubectl delegation agent add auditor http://127.0.0.1:8101`,
 	},
+	"Choose the evidence": {
+		verify: `kubectl apply --dry-run=server -f refund.yaml`,
+	},
 	"Decide about a job that has failed its expectation": {
 		setup:  `exits 2 reconcile october --agent finance --expect-text 'of 2026-10' --wait`,
 		verify: `prints '^# Reconciliation' kubectl delegation result october`,
