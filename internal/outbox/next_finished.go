@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -94,8 +93,7 @@ func (dec *decision) planCleanup() Step {
 func (dec *decision) planOverrule(resolution *v1alpha1.Resolution) Step {
 	draft := dec.newDraft()
 	dec.setResolution(draft, resolution)
-	draft.Delivery.LastError = v1alpha1.DeliveryError{}
-	draft.applyReport(dec.explainResolution(text.Done, draft))
+	jobDecision{dec}.applyOverrule(draft)
 
 	return dec.planUpdate(draft, Wait{})
 }

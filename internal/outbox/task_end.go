@@ -19,6 +19,10 @@ func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 	if draft.reportsSuccess() {
 		dec.applyVerdict(draft, result)
 	}
+	if draft.hasUnmetExpectation() && draft.wasOverruled() {
+		dec.applyOverrule(draft)
+		return
+	}
 
 	retryPending := dec.applyRetryPolicy(draft)
 	if retryPending {
@@ -59,6 +63,19 @@ func (s *statusDraft) hasSucceeded() bool {
 
 func (s *statusDraft) hasUnmetExpectation() bool {
 	return s.Delivery.LastError.Code == wire.CodeExpectationNotMet
+}
+
+// wasOverruled reports whether a user has found the work of this task done. An unfinished job has such a resolution
+// from its journal, after a restore without the status.
+func (s *statusDraft) wasOverruled() bool {
+	resolution := s.Delivery.Resolution
+	return resolution != nil && resolution.Action == v1alpha1.ResolutionDone && resolution.TaskID == s.TaskID
+}
+
+// applyOverrule completes a job despite its unmet expectation. The draft must have the user's resolution.
+func (dec jobDecision) applyOverrule(draft *statusDraft) {
+	draft.Delivery.LastError = v1alpha1.DeliveryError{}
+	draft.applyReport(dec.explainResolution(text.Done, draft))
 }
 
 // explainCompletion builds the report for a job that completes, with a hint if its work may be missing. result may be

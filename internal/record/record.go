@@ -180,8 +180,13 @@ func (r *Record) endedWithDirectMessage() bool {
 		return false
 	}
 
-	completed := r.End.Phase == v1alpha1.PhaseCompleted || r.End.Reason == v1alpha1.ReasonExpectationNotMet
+	completed := IsReportedSuccess(r.End.Phase, r.End.Reason)
 	return completed && r.End.Delivery == v1alpha1.DeliveryAccepted && r.End.Task == ""
+}
+
+// IsReportedSuccess reports whether an outcome follows a report of success, whether or not that has met spec.expect.
+func IsReportedSuccess(phase v1alpha1.Phase, reason v1alpha1.Reason) bool {
+	return phase == v1alpha1.PhaseCompleted || reason == v1alpha1.ReasonExpectationNotMet
 }
 
 // IsFinished is equivalent to Read(d).Lifecycle.IsFinished(), but parses the journal only if the job has failed.
