@@ -44,6 +44,8 @@ type acceptedMessage struct {
 	busyUntil time.Duration
 	// task is the one that the message created or continued; nil for a direct response.
 	task *fakeTask
+	// directAnswer is the text of a direct response, and otherwise empty.
+	directAnswer string
 	// artifactID names an artifact that only the response to this message has, or is empty if there is none.
 	artifactID string
 	// forgotten is true if the agent neither deduplicates nor lists the message since an upgrade.
@@ -168,7 +170,9 @@ func (a *fakeAgent) accept(message wireMessage, delay time.Duration) *acceptedMe
 		return acceptance
 	}
 
-	if !s.chance(a.plan.directPercent) {
+	if s.chance(a.plan.directPercent) {
+		acceptance.directAnswer = s.drawAnswer()
+	} else {
 		acceptance.task = a.startTask(message)
 	}
 	return acceptance
@@ -246,7 +250,7 @@ func (a *fakeAgent) replay(original *acceptedMessage, message wireMessage, fault
 
 func (a *fakeAgent) response(acceptance *acceptedMessage) wire.Result {
 	if acceptance.task == nil {
-		return wire.Result{Outcome: wire.Accepted, DirectMessage: new("done")}
+		return wire.Result{Outcome: wire.Accepted, DirectMessage: new(acceptance.directAnswer)}
 	}
 
 	task := acceptance.task.snapshot(a.sim.elapsed)

@@ -88,6 +88,8 @@ func (s *sim) problemOfFinished(id int, d *v1alpha1.Delegation) string {
 		return "a duplicate task isn't canceled"
 	case record.IsRetryPending(d):
 		return "a request for a retry isn't carried out"
+	case hasUnmetExpectation(d) && isResolvedAsDone(d) && record.Read(d).ExplainRefusedResolution(*d.Spec.Resolution) == "":
+		return "a user's resolution isn't carried out"
 	case d.Status.State == v1alpha1.TaskStateFailed && s.isRetryOwed(id, d):
 		return "spec.retry allows a further task"
 	default:

@@ -22,6 +22,8 @@ func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 	s.checkDoubtIsReal(write, old, next)
 	s.checkOwnResult(write, old, next)
 	s.checkTaskEnd(write, old, next)
+	s.checkEvidence(old, next)
+	s.checkOverruleKept(old, next)
 	s.checkWayOut(next)
 	s.checkClass(next)
 	s.checkSucceeded(next)
@@ -29,8 +31,15 @@ func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 	s.checkDeadlineRestart(old, next)
 }
 
-// checkForward is P5: what is certain stays so, until a retry.
-func (s *sim) checkForward(write *writeRequest, old, next *v1alpha1.DelegationStatus) {
+// checkForward is P5: what is certain stays so, until a retry. Only the phase changes if a user overrules an expectation.
+func (s *sim) checkForward(write *writeRequest, before, after *v1alpha1.Delegation) {
+	old := &before.Status
+	next := &after.Status
+	if isOverrule(before, after) {
+		old = old.DeepCopy()
+		old.Phase = next.Phase
+	}
+
 	reject := func(field string, from, to any) {
 		s.violate(promiseForward, "%s of %s changes %s from %v to %v", write.verb, s.server.nameOf(write.id), field, from, to)
 	}

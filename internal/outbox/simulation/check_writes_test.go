@@ -29,7 +29,7 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 	if changesNothing {
 		s.violate(promiseQuiet, "%s of %s changes nothing", write.verb, old.Name)
 	}
-	s.checkForward(write, &old.Status, &next.Status)
+	s.checkForward(write, old, next)
 
 	switch write.verb {
 	case verbRecord, verbJob:
@@ -38,10 +38,12 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 		write.attempt.revision = s.server.revision + 1
 		s.checkNotStopped(write.attempt, old)
 		s.checkEndKept(write.attempt, old)
+		s.checkAttemptAfterSuccess(write.attempt, old)
 	case verbPrepare:
 		s.checkJournaledEnd(write.id, old, write.step.(outbox.Update))
 	case verbRetry:
 		retry := write.step.(outbox.BeginRetry).Journal.Retry
+		s.checkRetryAfterSuccess(old)
 		s.checkRetry(write.id, old, retry)
 		s.noteRetry(write.id, old, retry)
 	case verbResume:
@@ -67,7 +69,8 @@ func (s *sim) checkEndKept(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	}
 
 	saved := &facts.backedUp.Status
-	endedWithoutTask := saved.Phase.Finished() && saved.TaskID == "" && saved.Phase != v1alpha1.PhaseCompleted
+	wasAnswered := saved.Phase == v1alpha1.PhaseCompleted || hasUnmetExpectation(facts.backedUp) // a replay may recover the answer
+	endedWithoutTask := saved.Phase.Finished() && saved.TaskID == "" && !wasAnswered
 	if endedWithoutTask && attempt.call.Retry.Number == saved.Delivery.Retry {
 		s.violate(promiseForward, "attempt %d of %s begins, and the backup has it as %s",
 			attempt.Number, d.Name, formatStatus(facts.backedUp))
@@ -83,6 +86,7 @@ func (s *sim) checkJournaledEnd(id int, old *v1alpha1.Delegation, update outbox.
 	ended := withUpdate(old, update)
 	s.checkNothingLost(id, old, ended)
 	s.checkRecordedOutcome(ended)
+	s.checkEvidence(old, ended)
 }
 
 // checkNothingLost runs when a job is about to end as Undelivered. If the agent shows its task, the job has to follow it. If the agent

@@ -242,6 +242,18 @@ var hookedDefects = []struct {
 		firstSeed:  99,
 		wantBroken: promiseOnePoller,
 	},
+	{
+		name:       "the agent's word meets an expectation",
+		hooks:      defectHooks{next: misreads(ignoreExpectation)},
+		firstSeed:  2,
+		wantBroken: promiseEvidence,
+	},
+	{
+		name:       "an unmet expectation is retried without force",
+		hooks:      defectHooks{next: misreads(forceRequest)},
+		firstSeed:  307,
+		wantBroken: promiseNoRerun,
+	},
 }
 
 func appendAttemptToID(attempt *sendAttempt) {
@@ -398,6 +410,10 @@ func ignoreCancelAfterTask(d *v1alpha1.Delegation) {
 	if d.Status.State.Terminal() {
 		d.Spec.Cancel = false
 	}
+}
+
+func ignoreExpectation(d *v1alpha1.Delegation) {
+	d.Spec.Expect = nil
 }
 
 func raiseLimit(d *v1alpha1.Delegation) {

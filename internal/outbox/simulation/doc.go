@@ -9,6 +9,7 @@
 //   - world, clock, plan and transcript: one schedule, its virtual time, its random draws and its log
 //   - server, agent*, task and replica*: the API server, the agent and the manager processes
 //   - scenarios, user, admin and receipts: what users and administrators do
+//   - expect: jobs with spec.expect, the verdicts on their responses, and their checks
 //   - facts, promises, exceptions and check_*: what really happened, what has to hold, and what doesn't
 //   - delegation and reference: how the checks read a Delegation, and the values that they expect
 //   - defects and rules: tests that the checks can fail

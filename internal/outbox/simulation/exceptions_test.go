@@ -32,7 +32,7 @@ var waivers = []struct {
 		exception:   "a user has removed a journal",
 		hasHappened: anyDelegation(func(f *groundTruth) bool { return f.lostJournal }),
 		ends: allBut(promiseOneTask, promiseOneInDoubt, promiseNewID, promiseRetries, promiseJournalFirst, promiseSwap,
-			promiseOwnResult, promiseSucceeded, promiseOneReply, promiseQuestion, promiseStopped, promiseNoLoop),
+			promiseOwnResult, promiseSucceeded, promiseOneReply, promiseQuestion, promiseStopped, promiseNoLoop, promiseEvidence, promiseNoRerun),
 	},
 	{
 		exception:   "a Delegation was restored or applied again",

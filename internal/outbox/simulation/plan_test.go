@@ -253,8 +253,8 @@ func (p *agentPlan) listsTasks() bool {
 	return p.listing == listComplete || p.listing == listLagging
 }
 
-// dice is the only source of randomness. It draws only integers, so that a seed plays the same schedule on every machine.
-// Adding, removing or reordering a draw changes all schedules, and the seeds in hookedDefects and removedRules with them.
+// dice is a source of randomness that depends only on the seed. It draws only integers, so that a seed plays the same schedule on every
+// machine. Adding, removing or reordering a draw changes all schedules, and the seeds in hookedDefects and removedRules with them.
 type dice struct {
 	*rand.Rand
 }

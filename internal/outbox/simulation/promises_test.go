@@ -37,6 +37,8 @@ const (
 	promiseFound        = "no result that the agent shows is lost"
 	promiseDeadline     = "a deadline alone ends no task"
 	promiseContext      = "P13: no message enters a context in which another task is unfinished"
+	promiseEvidence     = "P17: a job completes only with its evidence, a user's decision or a receipt's outcome"
+	promiseNoRerun      = "P18: an unmet expectation causes no send"
 	promiseSucceeded    = "Succeeded is True exactly for completed work"
 	promiseRealDoubt    = "no message is in doubt without need"
 	promiseTaskKept     = "no task that the agent has counts as lost"

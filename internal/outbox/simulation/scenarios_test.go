@@ -154,6 +154,9 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 	if d.Spec.Retry != nil {
 		facts.highestRetryLimit = d.Spec.Retry.Limit
 	}
+	if !isReply(d) {
+		d.Spec.Expect = s.drawExpectation()
+	}
 	facts.manifest = d.Spec
 	s.facts = append(s.facts, facts)
 
@@ -162,6 +165,9 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 
 	s.planEdit(id)
 	s.planResolutions(id)
+	if d.Spec.Expect != nil {
+		s.planExpectationEdit(id)
+	}
 	if !isReply(d) && s.chance(10) {
 		s.duringFaults(time.Second, func() { s.requestRetry(id) }) // whether it has failed or not
 	}

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"reflect"
 	"slices"
 	"strconv"
 	"time"
@@ -299,8 +300,10 @@ func specChanged(old, next *v1alpha1.DelegationSpec) bool {
 	sameFlags := old.Suspend == next.Suspend && old.Cancel == next.Cancel && old.Attempted == next.Attempted
 	sameRetries := ptr.Equal(old.Retry, next.Retry) && ptr.Equal(old.RetryRequest, next.RetryRequest)
 	sameRequests := sameRetries && ptr.Equal(old.Resolution, next.Resolution)
+	sameExpectation := reflect.DeepEqual(old.Expect, next.Expect)
 
-	return !sameIDs || !sameFlags || !sameRequests
+	unchanged := sameIDs && sameFlags && sameRequests && sameExpectation
+	return !unchanged
 }
 
 // put stores a version and sends it to the watches.

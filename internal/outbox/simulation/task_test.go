@@ -35,6 +35,9 @@ type fakeTask struct {
 	// writtenOff is true if a job that may run twice has replaced the task with a retry.
 	writtenOff bool
 
+	// answer is its result, if it completes.
+	answer string
+
 	// states are those that it has had, and script those that are still to come.
 	states []taskStatus
 	script []v1alpha1.TaskState
@@ -83,6 +86,7 @@ func (a *fakeAgent) startTask(message wireMessage) *fakeTask {
 		contextID:    cmp.Or(message.contextID, "s"+suffix),
 		listedAt:     s.elapsed,
 		firstMessage: message,
+		answer:       s.drawAnswer(),
 	}
 	if a.plan.listing == listLagging && a.plan.lag > 0 {
 		task.listedAt += s.between(time.Millisecond, a.plan.lag)

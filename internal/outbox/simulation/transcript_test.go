@@ -150,6 +150,9 @@ func formatSpec(spec *v1alpha1.DelegationSpec) string {
 	if spec.Retry != nil {
 		text += fmt.Sprintf(" retry=%d/%s", spec.Retry.Limit, spec.Retry.Backoff.Duration)
 	}
+	if spec.Expect != nil {
+		text += " expect=" + spec.Expect.Text
+	}
 	if len(spec.Refines) > 0 {
 		text += fmt.Sprintf(" refines=%v", spec.Refines)
 	}

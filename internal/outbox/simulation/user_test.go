@@ -87,6 +87,10 @@ func (s *sim) reactToFailure(id int, job *v1alpha1.Delegation) {
 		}
 	}
 
+	if hasUnmetExpectation(job) {
+		s.planOverrule(id)
+	}
+
 	isBetweenTasks := job.Status.Phase.Retryable() || job.Status.Reason() == v1alpha1.ReasonRetrying
 	if isBetweenTasks && s.chance(s.plan.editPercent/2) {
 		delay := s.between(time.Millisecond, time.Minute)

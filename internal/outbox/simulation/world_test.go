@@ -26,6 +26,7 @@ const (
 type sim struct {
 	virtualClock
 	dice
+	expectationDice dice
 
 	seed  uint64
 	plan  schedulePlan
@@ -73,7 +74,13 @@ type defectHooks struct {
 }
 
 func newSim(seed uint64, hooks defectHooks) *sim {
-	return &sim{seed: seed, dice: newDice(seed), hooks: hooks, summaries: map[*v1alpha1.Delegation]*record.Summary{}}
+	return &sim{
+		seed:            seed,
+		dice:            newDice(seed),
+		expectationDice: newExpectationDice(seed),
+		hooks:           hooks,
+		summaries:       map[*v1alpha1.Delegation]*record.Summary{},
+	}
 }
 
 // run plays the schedule to its end and returns the first violation, or nil if there is none.
