@@ -73,6 +73,10 @@ type traits struct {
 	storesLate bool
 	// hidesResults makes a blocking agent return a result only in its response, which comes responseLag after the task's end.
 	hidesResults bool
+	// respondsWithoutHistory makes a blocking agent leave the history out of its response.
+	respondsWithoutHistory bool
+	// respondsDirectly makes the agent answer a job at once, with a message. Only its ledger has a task for that work.
+	respondsDirectly bool
 	// asksInHistory makes the agent put a question into the history, word by word, instead of the status message.
 	asksInHistory bool
 	// asksWithForm makes the agent ask with ADK's tool confirmation. Like ADK, it also continues after any other reply.
@@ -309,6 +313,10 @@ func (a *agent) handleListTasks(c call) (result any, code int) {
 }
 
 func (a *agent) handleSendMessage(c call) (result any, code int) {
+	if a.respondsDirectly {
+		t := a.startTask(c)
+		return map[string]any{"message": map[string]any{"messageId": t.id, "role": "ROLE_AGENT", "parts": textParts(t.result())}}, 0
+	}
 	if c.taskID() == "" {
 		return map[string]any{"task": a.startTask(c).encode()}, 0
 	}
@@ -427,6 +435,7 @@ func (a *agent) newTask(c call) *task {
 		}
 	}
 	t.willFail = earlierTasks < t.Failures
+	t.pretends = !t.willFail && earlierTasks < t.Failures+t.Pretenses
 
 	return t
 }
@@ -476,6 +485,9 @@ func (a *agent) awaitTask(ctx context.Context, id string) (member string, _ loss
 	}
 
 	encoded := t.encode()
+	if a.respondsWithoutHistory {
+		delete(encoded, "history")
+	}
 	if a.hidesResults && t.lastStep().state == completed {
 		time.Sleep(responseLag)
 		encoded["artifacts"] = t.artifacts()

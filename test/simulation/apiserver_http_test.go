@@ -87,7 +87,10 @@ func (a *apiServer) serve(by caller, r apiRequest, drawLag func() time.Duration)
 	switch {
 	case r.key.resource == "":
 		return r.respond(http.StatusOK, discover(r.URL.Path, r.groupVersion))
-	case r.key.resource == "events", query.Has("dryRun"):
+	case r.key.resource == "events":
+		a.recordEvent(r.body)
+		return r.respond(http.StatusCreated, r.body)
+	case query.Has("dryRun"):
 		return r.respond(http.StatusCreated, r.body)
 	case strings.HasPrefix(r.key.resource, "selfsubject"):
 		return r.respond(http.StatusCreated, fmt.Appendf(nil, `{"status":{"allowed":true,"userInfo":{"username":%q}}}`, by.name))
@@ -98,6 +101,12 @@ func (a *apiServer) serve(by caller, r apiRequest, drawLag func() time.Duration)
 	default:
 		return a.serveObject(by, r)
 	}
+}
+
+func (a *apiServer) recordEvent(body []byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.events = append(a.events, string(body))
 }
 
 func (a *apiServer) serveObject(by caller, r apiRequest) *http.Response {

@@ -167,6 +167,8 @@ type apiServer struct {
 	history []*version
 	// invalid describes the writes of managers that the schema has refused.
 	invalid []string
+	// events are the bodies of the requests that write Events.
+	events []string
 	// changed has a channel for each watched resource. It is closed at the next change.
 	changed map[string]chan struct{}
 }

@@ -17,12 +17,14 @@
 //	gateway_test.go       the gateway in front of it, and its faults
 //	throttle_test.go      the rate limit of that gateway
 //	process_test.go       a manager's process: its connections, their faults, its restart and its crash
+//	log_test.go           its log
 //	user_test.go          what users do
 //	oncall_test.go        the on-call user, who follows the advice of conditions
 //	history_test.go       what the oracle sees: the API server's history and the agents' ledgers
 //	safety_test.go        the oracle for what must never happen
 //	liveness_test.go      the oracle for what must happen in time
 //	done_test.go          the oracle for work that was done, and must not look undone
+//	evidence_test.go      the evidence of a task's work, and the oracle for spec.expect
 //	progress_test.go      the oracle for messages and cancellations that starve
 //	scenarios_test.go     the test of short schedules that are written by hand
 //	expectations_test.go  the checks that these scenarios share
@@ -43,13 +45,14 @@
 //	receipts_test.go      scenarios in which a deleted job is applied again
 //	recovery_test.go      scenarios in which little shows what became of a message
 //	forms_test.go         scenarios in which a manifest answers a form in words, and their oracle
+//	verdicts_test.go      scenarios in which a job expects evidence, or its results are confidential
 //	restore_test.go       the restores and the rebuild of those scenarios
 //	random_test.go        schedules that the seed invents
 //	habits_test.go        what the teams do in those schedules
 //	defects_test.go       defects that the simulation has to find
 //
 // The world has no push notifications or streams, and the limits of a RemoteAgent never change. Random schedules have
-// no restores.
+// no restores or direct messages.
 //
 // # Rules of the bubble
 //

@@ -53,13 +53,19 @@ func (t team) inventScript(name string) script {
 		longest = 20 * time.Minute
 	}
 
-	return script{
+	s := script{
 		Name:           t.name + name,
 		Work:           t.between(time.Millisecond, longest),
 		Questions:      pick(t.dice, 0, 0, 0, 1),
 		Failures:       pick(t.dice, 0, 0, 0, 1),
 		HasLargeResult: t.chance(30),
 	}
+
+	if d := t.w.newDice("evidence", s.Name); d.chance(40) {
+		s.Evidence = pick(d, toolEvidence, dataEvidence, textEvidence)
+		s.Pretenses = pick(d, 0, 1)
+	}
+	return s
 }
 
 // mayOutlastAnAttempt reports whether the agent may block beyond an attempt's deadline, and still keep its contract.

@@ -91,9 +91,10 @@ func (w *world) help(key objectKey, helped map[string]time.Time) {
 	w.run("%s", command)
 }
 
+// listUnfinished includes the jobs that have failed their expectation, since a user decides what becomes of them.
 func (w *world) listUnfinished() []*version {
 	all, _ := w.api.list(objectKey{resource: delegations}, "")
-	return slices.DeleteFunc(all, func(v *version) bool { return hasEnded(v.delegation) })
+	return slices.DeleteFunc(all, func(v *version) bool { return hasEnded(v.delegation) && !hasUnmetExpectation(v.delegation) })
 }
 
 func (w *world) listRunningSchedules() []*version {
@@ -183,8 +184,11 @@ func expandChoices(command string) []string {
 // chooseCommand returns the first suggested command that a careful user would run, or empty if there is none. Such a
 // user asks the agent's owner before resolving a message, and gives up if a resolution or a retry hasn't helped.
 func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
-	facts := w.askAgentOwner(d)
+	if hasUnmetExpectation(d) {
+		return w.chooseAfterUnmetExpectation(d, isRepeated)
+	}
 
+	facts := w.askAgentOwner(d)
 	for _, command := range w.findAdvice(d) {
 		if !isSensible(command, facts, isRepeated) {
 			continue
@@ -196,6 +200,14 @@ func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
 		return strings.Replace(command, "TASK", facts.taskID, 1)
 	}
 	return ""
+}
+
+// chooseAfterUnmetExpectation returns one of the two ways on: the user runs the job again, or does its work by hand.
+func (w *world) chooseAfterUnmetExpectation(d *v1alpha1.Delegation, isRepeated bool) string {
+	if isRepeated || w.newDice("unmet", d.Namespace, d.Name).chance(50) {
+		return state.Prompt{}.Command("resolve", d) + " --done"
+	}
+	return state.Prompt{}.Command("retry", d) + " --force"
 }
 
 // messageFacts are what an agent's owner knows about a message.

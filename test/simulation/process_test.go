@@ -139,7 +139,7 @@ func (p *process) run() error {
 		fmt.Sprint("--leader-elect=", p.electsLeader),
 	}))
 
-	mgr, err := app.NewManager(options, app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: io.Discard})
+	mgr, err := app.NewManager(options, app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: &managerLog})
 	if err != nil {
 		return err
 	}
@@ -245,7 +245,7 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 
 	request := parseRequest(r)
 	if request.key.resource == "" || request.key.resource == "events" {
-		// The cache holds a mutex during discovery, so that must take no time. Nobody reads Events.
+		// The cache holds a mutex during discovery, so that must take no time. Events are exempt from faults.
 		return p.w.api.serve(caller{name: p.name}, request, nil), nil
 	}
 

@@ -32,6 +32,10 @@ type script struct {
 	Questions int           `json:"questions,omitempty"`
 	// Failures is how many of the job's first tasks fail.
 	Failures int `json:"failures,omitempty"`
+	// Evidence makes the task call the tool "pay", and the job expect one kind of evidence of that.
+	Evidence evidence `json:"evidence,omitempty"`
+	// Pretenses is how many tasks after the failures complete although that tool has declined.
+	Pretenses int `json:"pretenses,omitempty"`
 	// HasLargeResult makes the result too large for the status, so that it needs a store.
 	HasLargeResult bool `json:"large,omitempty"`
 	// Hangs makes the gateway forward the first message of the job, and then keep the connection open without a response.
@@ -46,6 +50,8 @@ type task struct {
 	messageID string
 	session   string
 	willFail  bool
+	// pretends is true if the task completes without having done its work.
+	pretends bool
 	// isRepeated is true if the gateway has made two tasks of the message, and this is one of them.
 	isRepeated bool
 	history    []json.RawMessage
@@ -101,7 +107,7 @@ func (t *task) isOpenAt(at time.Time) bool {
 // isVisibleAt reports whether polls and lookups show the task.
 func (t *task) isVisibleAt(at time.Time) bool {
 	isStored := !t.agent.storesLate || t.stepAt(at) != t.steps[0]
-	return isStored && !t.agent.sharesNoTasks && !t.isForgottenAt(at)
+	return isStored && !t.agent.sharesNoTasks && !t.agent.respondsDirectly && !t.isForgottenAt(at)
 }
 
 func (t *task) hasMessage(id string) bool {
@@ -111,10 +117,14 @@ func (t *task) hasMessage(id string) bool {
 func (t *task) question() string { return fmt.Sprintf("question %d of %s", len(t.replies)+1, t.id) }
 
 func (t *task) result() string {
+	result := "result of " + t.id
 	if t.HasLargeResult {
-		return "result of " + t.id + strings.Repeat(".", 3000)
+		result += strings.Repeat(".", 3000)
 	}
-	return "result of " + t.id
+	if t.Evidence != noEvidence {
+		result += "\n" + string(mustGet(json.Marshal(t.payment())))
+	}
+	return result
 }
 
 // resume lets the task work until its next question or its end.
@@ -148,7 +158,7 @@ func (t *task) encode() map[string]any {
 	status := map[string]any{"state": current.state, "timestamp": current.at.UTC().Format(time.RFC3339Nano)}
 	encoded := map[string]any{"id": t.id, "contextId": t.contextID, "status": status}
 	if !t.agent.hidesHistory {
-		encoded["history"] = t.history
+		encoded["history"] = t.historyIn(current.state)
 	}
 
 	asks := current.state == v1alpha1.TaskStateInputRequired
@@ -157,11 +167,21 @@ func (t *task) encode() map[string]any {
 		encoded["history"] = slices.Concat(t.history, oneMessagePerWord(t.question()))
 	case asks:
 		status["message"] = map[string]any{"messageId": t.question(), "role": "ROLE_AGENT", "parts": t.questionParts()}
+	case current.state == working && t.Evidence != noEvidence:
+		status["message"] = t.toolCall()
 	case current.state == completed && !t.agent.hidesResults:
 		encoded["artifacts"] = t.artifacts()
 	}
 
 	return encoded
+}
+
+// historyIn returns the messages of the task in a state.
+func (t *task) historyIn(state v1alpha1.TaskState) []json.RawMessage {
+	if state != completed || t.Evidence == noEvidence {
+		return t.history
+	}
+	return slices.Concat(t.history, []json.RawMessage{t.toolCall(), t.toolResult()})
 }
 
 func (t *task) artifacts() []any {

@@ -39,7 +39,7 @@ var (
 
 // TestMain replaces the global state that assumes one manager and one clock per process.
 func TestMain(m *testing.M) {
-	ctrl.SetLogger(logr.Discard())
+	ctrl.SetLogger(managerLog.logger())
 	klog.SetLogger(logr.Discard())
 	metrics.Registry = discardingRegistry{metrics.Registry}
 
