@@ -37,6 +37,9 @@ const mixedWork = 200 * time.Millisecond
 
 // agent speaks the JSON-RPC binding of A2A 1.0. It uses no SDK, whose server would take CPU from the manager.
 type agent struct {
+	// polledResult is the message with which a polled task completes. If it is empty, there is none.
+	polledResult string
+
 	// onMessage receives the first word of each message, except of a retry.
 	onMessage func(name string)
 	// polls counts the GetTask calls.
@@ -131,6 +134,9 @@ func (a *agent) createTask(b behavior, contextID string) task {
 		t.Artifacts = []object{{"artifactId": "report", "name": "report.txt", "parts": []object{report}}}
 	case polled:
 		t.Status.Timestamp = done.Timestamp.Add(-time.Microsecond)
+		if a.polledResult != "" {
+			done.Message = object{"messageId": "r-1", "role": "ROLE_AGENT", "parts": []object{{"text": a.polledResult}}}
+		}
 		a.tasks = append(a.tasks, task{ID: t.ID, ContextID: contextID, Status: done})
 	}
 	return t

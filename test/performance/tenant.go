@@ -45,6 +45,8 @@ type tenant struct {
 	agentURL  string
 	// text follows the Delegation's name in each message.
 	text string
+	// expect is the expectation of each new Delegation. It may be nil.
+	expect *v1alpha1.Expectation
 
 	mu    sync.Mutex
 	times map[event]map[string]time.Time
@@ -84,6 +86,7 @@ func (t *tenant) newDelegation(name string, b behavior) *v1alpha1.Delegation {
 	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: t.namespace, Name: name}}
 	d.Spec.AgentRef.Name = string(b)
 	d.Spec.Message.Parts = []v1alpha1.Part{{Text: new(name + " " + t.text)}}
+	d.Spec.Expect = t.expect
 	return d
 }
 

@@ -56,6 +56,7 @@ func (l *lab) measureThroughput() {
 func (l *lab) measureTrial(path, column, namespace string) float64 {
 	t := l.newTenant(namespace, unlimitedAgent, polled, instant)
 	t.text = shortText
+	t.agent.polledResult = "all accounts are reconciled"
 	l.startManager(path, "--namespaces="+namespace)
 	defer l.stopManager()
 	t.startWatch()
@@ -65,6 +66,7 @@ func (l *lab) measureTrial(path, column, namespace string) float64 {
 		t.delegate(instant, completed, name)
 	}
 
+	t.expect = &v1alpha1.Expectation{Text: "reconciled"}
 	writesBefore, before := t.awaitLastWrite(), l.readUsage()
 	start := time.Now()
 	t.delegate(polled, completed, batch...)
