@@ -6,6 +6,7 @@ package cache
 import (
 	"encoding/json"
 	"math/rand"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -93,6 +94,20 @@ func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 	}
 }
 
+func TestOversizedExpectationIsCachedAsAnEmptyOne(t *testing.T) {
+	d := fixtures.Completed()
+	d.Status.Phase = v1alpha1.PhaseWorking
+	pattern := `{"a":"` + strings.Repeat("x", 8<<10) + `"}`
+	d.Spec.Expect = &v1alpha1.Expectation{Data: &apiextensionsv1.JSON{Raw: []byte(pattern)}}
+
+	cached := strip(t, d)
+
+	if diff := cmp.Diff(&v1alpha1.Expectation{}, cached.Spec.Expect); diff != "" {
+		t.Errorf("unexpected cached expectation (-want +got):\n%s", diff)
+	}
+	expectSameFromList(t, d)
+}
+
 func TestListsAreDecodedAsClientGoDoes(t *testing.T) {
 	t.Run("random Delegations decode as in a watch", func(t *testing.T) {
 		codecs := serializer.NewCodecFactory(runtime.NewScheme())
@@ -176,6 +191,7 @@ func expectNoUnreadFields(t *testing.T, d *v1alpha1.Delegation) {
 		"metadata.managedFields": d.ManagedFields != nil,
 		"metadata.labels.app":    d.Labels["app"] != "",
 		"spec.message.parts":     d.Spec.Message.Parts != nil,
+		"spec.expect":            d.Spec.Expect != nil,
 		"status.artifacts":       d.Status.Artifacts != nil,
 		"status.conditions":      d.Status.Conditions != nil,
 	} {

@@ -27,7 +27,8 @@ func TestEveryFieldHasBounds(t *testing.T) {
 	// controller-gen has no marker for the values of a map, so a rule on the map limits them. TestScheduleTemplate shows it.
 	limitedByRule := regexp.MustCompile(`\.template\.metadata\.(labels|annotations)\{\}$`)
 	// A schema can't limit free-form JSON. The size of the request limits it in a spec, and the operator in a status.
-	freeForm := regexp.MustCompile(`\.message\.(metadata|parts\[\]\.(data|metadata))$|\.spec\.requestMetadata$|\.status\.taskMetadata$`)
+	freeForm := regexp.MustCompile(`\.message\.(metadata|parts\[\]\.(data|metadata))$|\.spec\.requestMetadata$|\.status\.taskMetadata$` +
+		`|\.spec\.expect\.(data|tools\[\]\.response)$`)
 
 	visitSchemas(t, func(path string, s *schema) {
 		if limitedByRule.MatchString(path) || freeForm.MatchString(path) {

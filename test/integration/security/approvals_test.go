@@ -144,6 +144,7 @@ func TestDoneRequiresApproveUnlessTheJobIsUnknown(t *testing.T) {
 	asking := jobIn(v1alpha1.PhaseInputRequired)
 	working := jobIn(v1alpha1.PhaseWorking)
 	unknown := jobIn(v1alpha1.PhaseUnknown)
+	failed := jobIn(v1alpha1.PhaseFailed) // such as by an unmet expectation, after a rejection
 
 	doneInAdvance := s.Script("new", "").Build()
 	doneInAdvance.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionDone, Attempt: 1, Author: "edda"}
@@ -158,6 +159,8 @@ func TestDoneRequiresApproveUnlessTheJobIsUnknown(t *testing.T) {
 		"an editor can't mark a job that asks":        refused(tryPatch(t, editor, asking, resolution("Done", "edda")), refusal),
 		"an editor can't mark a job that may yet ask": refused(tryPatch(t, editor, working, resolution("Done", "edda")), refusal),
 		"an editor can't mark a job in advance":       refused(tryCreate(t, editor, doneInAdvance), refusal),
+		"an editor can't mark a job that has failed":  refused(tryPatch(t, editor, failed, resolution("Done", "edda")), refusal),
+		"an approver marks a job that has failed":     allowed(tryPatch(t, approver, failed, resolution("Done", "anna"))),
 		"an editor marks an Unknown job":              allowed(tryPatch(t, editor, unknown, resolution("Done", "edda"))),
 		"an editor abandons a job that asks":          allowed(tryPatch(t, editor, asking, resolution("Abandon", "edda"))),
 		"an editor changes a job that is marked":      allowed(tryPatch(t, editor, resolved, `{"spec":{"ttlSecondsAfterFinished":60}}`)),

@@ -56,6 +56,11 @@ var jobFields = map[string]fieldChange{
 
 	"output.ttlSecondsAfterFinished": {patch: `"output":{"ttlSecondsAfterFinished":3600}`, acceptedOn: "job schedule"},
 
+	"expect.text":           {patch: `"expect":{"text":"approve"}`, acceptedOn: "job schedule"},
+	"expect.data":           {patch: `"expect":{"data":{"approve":true}}`, acceptedOn: "job schedule"},
+	"expect.tools.name":     {patch: `"expect":{"tools":[{"name":"approve","response":{"a":1}}]}`, acceptedOn: "job schedule"},
+	"expect.tools.response": {patch: `"expect":{"tools":[{"name":"n","response":{"approve":true}}]}`, acceptedOn: "job schedule"},
+
 	"message.metadata":        {patch: `"message":{"metadata":{"taskId":"TASK"}}`, acceptedOn: "schedule"},
 	"message.extensions":      {patch: `"message":{"extensions":["https://example.com/approve"]}`, acceptedOn: "schedule"},
 	"message.parts.text":      {patch: partWith(`"text":"approve now"`), acceptedOn: "schedule"},

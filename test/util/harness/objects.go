@@ -142,6 +142,11 @@ func (b *DelegationBuilder) Retry(limit int32, backoff time.Duration) *Delegatio
 	return b
 }
 
+// ExpectText requires a text in the main result.
+func (b *DelegationBuilder) ExpectText(text string) *DelegationBuilder {
+	return b.With(func(spec *v1alpha1.DelegationSpec) { spec.Expect = &v1alpha1.Expectation{Text: text} })
+}
+
 // Suspended sets spec.suspend.
 func (b *DelegationBuilder) Suspended() *DelegationBuilder {
 	b.d.Spec.Suspend = true
