@@ -211,6 +211,11 @@ func TestMessageOfASchedule(t *testing.T) {
 			runPhase: v1alpha1.PhaseFailed,
 			want:     "last run failed",
 		},
+		"counts an unmet expectation as a failure": {
+			runPhase:  v1alpha1.PhaseFailed,
+			runReason: v1alpha1.ReasonExpectationNotMet,
+			want:      "last run failed",
+		},
 		"quotes a run that can't reach the agent": {
 			runPhase:   v1alpha1.PhasePending,
 			runReason:  v1alpha1.ReasonAgentUnreachable,

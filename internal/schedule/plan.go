@@ -271,7 +271,7 @@ func (p *planner) parseSpec() (cronSchedule, error) {
 		return cronSchedule{}, fmt.Errorf("invalid spec.schedule %q: %w", p.spec.Schedule, err)
 	}
 
-	if _, err := renderMessage(p.Schedule, p.Now); err != nil {
+	if err := validateTemplate(p.Schedule, p.Now); err != nil {
 		return cronSchedule{}, err
 	}
 

@@ -21,7 +21,7 @@ const messageIDTimeLayout = "2006-01-02T15:04Z"
 
 const ownerKind = "DelegationSchedule"
 
-// newRun returns the Delegation for a scheduled time. The caller must have validated the template with renderMessage.
+// newRun returns the Delegation for a scheduled time. The caller must have called validateTemplate.
 func newRun(schedule *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Delegation {
 	metadata := schedule.Spec.Template.Metadata
 	runLabels := labels.Merge(metadata.Labels, labels.Set{v1alpha1.ScheduleLabel: schedule.Name})
@@ -50,7 +50,7 @@ func newRun(schedule *v1alpha1.DelegationSchedule, at time.Time) *v1alpha1.Deleg
 func NewManualRun(
 	schedule *v1alpha1.DelegationSchedule, name, messageID string, now time.Time,
 ) (*v1alpha1.Delegation, error) {
-	if _, err := renderMessage(schedule, now); err != nil {
+	if err := validateTemplate(schedule, now); err != nil {
 		return nil, fmt.Errorf("DelegationSchedule %s: %w", schedule.Name, err)
 	}
 

@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/expect"
 )
 
 // Placeholders use Go template syntax, but are expanded with regular expressions. text/template would let a tenant run
@@ -29,6 +30,16 @@ var (
 	// jsonString matches a JSON string literal.
 	jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 )
+
+// validateTemplate checks what the API server can't.
+func validateTemplate(schedule *v1alpha1.DelegationSchedule, at time.Time) error {
+	if err := expect.Validate(schedule.Spec.Template.Spec.Expect); err != nil {
+		return fmt.Errorf("expectation too large: spec.template.%w", err)
+	}
+
+	_, err := renderMessage(schedule, at)
+	return err
+}
 
 // renderMessage returns the template's message with the placeholders in its text and data parts expanded.
 func renderMessage(schedule *v1alpha1.DelegationSchedule, at time.Time) (v1alpha1.MessageTemplate, error) {

@@ -4,6 +4,7 @@
 package schedule
 
 import (
+	"strings"
 	"testing"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -63,4 +64,29 @@ func TestScheduledTimeInData(t *testing.T) {
 	if plan := Decide(Input{Now: at(t, "2026-03-02T07:20Z"), Schedule: b.s, Taken: run}); len(plan.Events) > 0 {
 		t.Errorf("the same run counts as another message: %v", plan.Events)
 	}
+}
+
+func TestRunHasTheExpectationOfItsTemplateAsWritten(t *testing.T) {
+	const text = "{{ .ScheduledTime }}"
+	b := hourly(t)
+	b.s.Spec.Template.Spec.Expect = &v1alpha1.Expectation{Text: text}
+
+	run := b.decide(sevenAM).Create
+
+	if got := run.Spec.Expect; got == nil || got.Text != text {
+		t.Errorf("the run expects %+v, want the text %q", got, text)
+	}
+}
+
+func TestScheduleWithAnOversizedExpectationIsInvalid(t *testing.T) {
+	b := hourly(t)
+	pattern := `{"a":"` + strings.Repeat("x", 8<<10) + `"}`
+	b.s.Spec.Template.Spec.Expect = &v1alpha1.Expectation{Data: &apiextensionsv1.JSON{Raw: []byte(pattern)}}
+
+	plan := b.decide(sevenAM)
+
+	if got := v1alpha1.ReadyReason(plan.Status.Conditions); got != v1alpha1.ReasonInvalidSpec || plan.Create != nil {
+		t.Errorf("got the reason %s and the run %v, want InvalidSpec and no run", got, plan.Create)
+	}
+	expectMessageToBegin(t, plan, "expectation too large: spec.template.spec.expect has more than 8 KiB")
 }
