@@ -29,6 +29,7 @@ First ask the agent's owner about the messageId and the task, which kubectl dele
 
 --adopt and --resend apply to the Unknown phase, and --resend also to the WrongEndpoint reason.
 --done and --abandon end the Delegation without calling the agent. To stop a running task, use cancel instead.
+--done also completes a job that has failed with ExpectationNotMet. Only such a job keeps its results.
 With the approver policy, --done also requires the approver role, except for an Unknown job.
 
 The decision applies to the latest attempt and task, and is recorded in status.delivery. The command waits for the
@@ -58,14 +59,14 @@ func (p *plugin) resolve() *cobra.Command {
 		Example: "  kubectl delegation resolve refund-4711 --done --note 'The bank statement shows the refund'",
 		RunE:    p.action(0, -1, r.run),
 		ValidArgsFunction: p.completeDelegations(0, func(d *v1alpha1.Delegation) bool {
-			return state.MayBeAtAgent(d) || compose.CanResend(d)
+			return state.MayBeAtAgent(d) || compose.CanResend(d) || state.HasUnmetExpectation(d)
 		}),
 	}
 
 	flags := c.Flags()
 	flags.StringVar(&r.decision.TaskID, "adopt", "", "follow the `TASK` that the agent has for the message, by its id")
 	flags.BoolVar(&r.resend, "resend", false, "resend the message; this may repeat the work if the agent already has it")
-	flags.BoolVar(&r.done, "done", false, "you have checked that the work was done; ends as Completed, without results")
+	flags.BoolVar(&r.done, "done", false, "you have checked that the work was done; ends as Completed")
 	flags.BoolVar(&r.abandon, "abandon", false, "give up; ends as Failed, and a retry needs --force")
 	flags.StringVar(&r.decision.Note, "note", "", "`TEXT` for the record, such as where you have checked")
 	flags.BoolVar(&r.shouldWait, "wait", true, "wait until the operator has carried out the decision")

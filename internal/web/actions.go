@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -22,47 +24,34 @@ import (
 // The values of a form's "action" field.
 const (
 	cancelAction = "cancel"
+	doneAction   = "done"
 	retryAction  = "retry"
 )
 
-// jobAction is a cancellation or a retry that is offered to the user.
+// jobAction is offered to the user: canceling a job, marking it as done, or retrying it.
 type jobAction struct {
 	Verb string
 	Job  string
-	// Seen identifies what the user was looking at: the job's UID for a cancellation, and its failure for a retry.
+	// Seen identifies what the user was looking at: the job's UID for a cancellation, and otherwise its failure.
 	Seen            string
 	NeedsForce      bool
 	MayBePartlyDone bool
 }
 
-// permittedAction returns the job's available action, or nil if there is none or the user isn't authorized to take it.
-func (v *visit) permittedAction(ctx context.Context, d *v1alpha1.Delegation) *jobAction {
-	action := availableAction(d)
-	if action == nil {
-		return nil
-	}
-
-	// A dry run consults both RBAC and the admission policies.
-	form := url.Values{"action": {action.Verb}, "seen": {action.Seen}, "force": {"on"}}
-	err := takeAction(ctx, client.NewDryRunClient(v.client), d.DeepCopy(), form)
-	if apierrors.IsForbidden(err) {
-		return nil
-	}
-
-	return action
+// permittedActions returns the job's available actions that the user is authorized to take.
+func (v *visit) permittedActions(ctx context.Context, d *v1alpha1.Delegation) []jobAction {
+	return slices.DeleteFunc(availableActions(d), func(action jobAction) bool {
+		// A dry run consults both RBAC and the admission policies.
+		form := url.Values{"action": {action.Verb}, "seen": {action.Seen}, "force": {"on"}}
+		return apierrors.IsForbidden(takeAction(ctx, client.NewDryRunClient(v.client), d.DeepCopy(), form))
+	})
 }
 
-// availableAction returns the action that the job's state allows, or nil.
-func availableAction(d *v1alpha1.Delegation) *jobAction {
+// availableActions returns the actions that the job's state allows.
+func availableActions(d *v1alpha1.Delegation) []jobAction {
 	finished := record.IsFinished(d)
 	if finished && record.CanRetry(d) {
-		return &jobAction{
-			Verb:            retryAction,
-			Job:             d.Name,
-			Seen:            compose.FailureID(d),
-			NeedsForce:      record.NeedsForce(d),
-			MayBePartlyDone: state.MayBePartlyDone(d),
-		}
+		return failureActions(d)
 	}
 
 	isReply := d.Spec.Continues != nil
@@ -70,7 +59,22 @@ func availableAction(d *v1alpha1.Delegation) *jobAction {
 		return nil
 	}
 
-	return &jobAction{Verb: cancelAction, Job: d.Name, Seen: string(d.UID)}
+	return []jobAction{{Verb: cancelAction, Job: d.Name, Seen: string(d.UID)}}
+}
+
+func failureActions(d *v1alpha1.Delegation) []jobAction {
+	retry := jobAction{
+		Verb:            retryAction,
+		Job:             d.Name,
+		Seen:            compose.FailureID(d),
+		NeedsForce:      record.NeedsForce(d),
+		MayBePartlyDone: state.MayBePartlyDone(d),
+	}
+	if !state.HasUnmetExpectation(d) {
+		return []jobAction{retry}
+	}
+
+	return []jobAction{{Verb: doneAction, Job: d.Name, Seen: retry.Seen}, retry}
 }
 
 func (v *visit) submitAction(ctx context.Context, name string) error {
@@ -87,6 +91,8 @@ func takeAction(ctx context.Context, c client.Client, d *v1alpha1.Delegation, fo
 	switch action {
 	case cancelAction:
 		return cancelJob(ctx, c, d, form.Get("seen"))
+	case doneAction:
+		return overruleJob(ctx, c, d, form)
 	case retryAction:
 		return retryJob(ctx, c, d, compose.Retry{Failure: form.Get("seen"), Force: form.Has("force")})
 	default:
@@ -103,6 +109,16 @@ func cancelJob(ctx context.Context, c client.Client, d *v1alpha1.Delegation, see
 	}
 
 	return c.Patch(ctx, d, compose.Cancel(d))
+}
+
+// overruleJob marks a job as done, if it still has the unmet expectation that the user saw.
+func overruleJob(ctx context.Context, c client.Client, d *v1alpha1.Delegation, form url.Values) error {
+	if form.Get("seen") != compose.FailureID(d) || !state.HasUnmetExpectation(d) {
+		return fmt.Errorf("%s has changed since you opened the page; read it again", d.Name)
+	}
+
+	decision := compose.Decision{Action: v1alpha1.ResolutionDone, Note: strings.TrimSpace(form.Get("note"))}
+	return resolve(ctx, c, d, decision)
 }
 
 func retryJob(ctx context.Context, c client.Client, d *v1alpha1.Delegation, retry compose.Retry) error {

@@ -23,9 +23,9 @@ type conversation struct {
 	Job *v1alpha1.Delegation
 	// Queue describes the job's position in the queue.
 	Queue string
-	// Action applies to the Delegation in the URL. It may be nil.
-	Action *jobAction
-	Turns  []turn
+	// Actions apply to the Delegation in the URL.
+	Actions []jobAction
+	Turns   []turn
 	// Omitted counts the messages that don't fit on the page.
 	Omitted int
 	// Revisable is the name of the last completed job.
@@ -54,7 +54,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 		First:     summaries[0],
 		Job:       jobOf(named, members),
 		Queue:     describeQueue(named, state.JobsAhead(all, time.Now())),
-		Action:    v.permittedAction(ctx, named),
+		Actions:   v.permittedActions(ctx, named),
 		Turns:     timeline(members, state.MapByName(listWaiting(all))),
 		Omitted:   omitted,
 		Revisable: lastCompletedJob(members),
@@ -146,7 +146,7 @@ func lastCompletedJob(members []*v1alpha1.Delegation) string {
 	return ""
 }
 
-// submitConversation handles a cancellation, a retry or a revision.
+// submitConversation handles a jobAction or a revision.
 func (v *visit) submitConversation(ctx context.Context) error {
 	name := v.Request.PathValue("name")
 	form := v.Request.PostForm

@@ -54,6 +54,8 @@ type file struct {
 	Message bool
 	// Main is true for the job's main result.
 	Main bool
+	// Tools is true for the results of tools that didn't meet the job's expectation.
+	Tools bool
 	// Internal is true for metadata and for the stored request of a form, which aren't displayed as files.
 	Internal bool
 
@@ -153,6 +155,7 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 			URL:       entry.URL,
 			Message:   entry.ArtifactID == "" && hasMessageName,
 			Main:      source == finalResults && entry.Name == d.Status.Result.Artifact,
+			Tools:     entry.IsToolResults(),
 			Internal:  compose.Part{ArtifactStatus: entry}.IsInternal(),
 			id:        entry.Name,
 			mediaType: entry.MediaType,

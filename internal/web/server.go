@@ -218,12 +218,14 @@ func (s *server) handler(steps ...step) http.Handler {
 }
 
 var templateFuncs = template.FuncMap{
+	"afterRejection":  state.IsCompletedAfterRejection,
 	"age":             age,
 	"agent":           screen.AgentName,
 	"author":          jobAuthor,
 	"canResend":       compose.CanResend,
 	"confirmation":    screen.DescribeConfirmation,
 	"duration":        jobDuration,
+	"expectation":     screen.Expectation,
 	"explain":         explainPhase,
 	"hasStartedTask":  state.HasStartedTask,
 	"icon":            stateIcon,

@@ -28,6 +28,7 @@ func summarize(object any) {
 		o.Spec.Message = textMessage(jobTitle(o))
 		o.Spec.AcceptedOutputModes = nil
 		o.Spec.RequestMetadata = nil
+		o.Spec.Expect = nil
 		summarizeStatus(&o.Status)
 	case *v1alpha1.DelegationSchedule:
 		generation := o.Generation

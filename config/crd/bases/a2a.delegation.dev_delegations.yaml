@@ -533,6 +533,7 @@ spec:
                       With Adopt, the operator tracks the task in taskId as this Delegation's task.
                       With Resend, it sends the message once more, which may create a second task.
                       Done confirms that the user has verified that the work was done. The Delegation is Completed, without results.
+                      Done also applies to a job that has failed with the reason ExpectationNotMet, which keeps its results.
                       For a reply, Done also marks the question as replied.
                       With the approver policy, Done requires the approve verb, except for a job in the Unknown phase.
                       Abandon gives up. The Delegation is Failed, and a retry must be forced.

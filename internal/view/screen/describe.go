@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,13 +17,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-// Describe returns d's conversation, followed by at most one next step. all must hold the Delegations of d's
-// namespace. Text is wrapped at width columns, unless width is zero.
+// Describe returns d's conversation, followed by the next step. all must hold the Delegations of d's namespace.
+// Text is wrapped at width columns, unless width is zero.
 func Describe(
 	prompt state.Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation, width int, now time.Time,
 ) string {
@@ -34,7 +36,8 @@ func Describe(
 		}
 	}
 
-	return formatTree(Conversation(all, d.Name), width, now) + formatStep(step, width)
+	steps := formatStep(state.OverruleStep(prompt, d, all), width) + formatStep(step, width)
+	return formatTree(Conversation(all, d.Name), width, now) + steps
 }
 
 // NextStep returns the step that Describe shows for a Delegation to which a manager has responded.
@@ -137,6 +140,10 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		}
 	}
 
+	for _, fact := range Expectation(d) {
+		facts = append(facts, Fact{"expects", fact.Name + " " + fact.Value})
+	}
+
 	if state.IsRoutineReply(d) && d.Status.Delivery.Resolution == nil {
 		add("author", d.Spec.Author)
 	} else {
@@ -147,6 +154,9 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		add("response", d.Status.Result.Preview)
 	}
 	add("says", d.Status.StateMessage)
+	if d.Status.Reason() == v1alpha1.ReasonExpectationNotMet {
+		facts = append(facts, evidenceFacts(d)...)
+	}
 	if why := explainStop(d); why != "" {
 		facts = append(facts, Fact{"why", textutil.CleanLine(why)})
 	}
@@ -160,6 +170,9 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		}
 	}
 
+	if state.IsCompletedAfterRejection(d) {
+		add("note", d.Status.Summary)
+	}
 	if state.ContinuesFromReceipt(d) {
 		add("note", "a deleted job sent this message. To run the work again, use a new messageId")
 	}
@@ -171,6 +184,31 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	}
 
 	return facts
+}
+
+// evidenceFacts returns what was compared with a job's expectation, as far as the status has it. The result isn't cut,
+// because the JSON that is compared comes last.
+func evidenceFacts(d *v1alpha1.Delegation) []Fact {
+	var facts []Fact
+
+	preview := d.Status.Result.Preview
+	if preview != "" && !isQuotedInFull(d, preview) {
+		facts = append(facts, Fact{"result", preview})
+	}
+
+	for _, a := range d.Status.Artifacts {
+		if a.IsToolResults() && a.Text != "" {
+			facts = append(facts, Fact{"tools", a.Text})
+		}
+	}
+
+	return facts
+}
+
+// isQuotedInFull reports whether the line with the agent's response or status message shows all of a result.
+func isQuotedInFull(d *v1alpha1.Delegation, result string) bool {
+	isQuoted := d.Status.TaskID == "" || result == d.Status.StateMessage
+	return isQuoted && displayWidth(joinLines(result)) <= maxQuoted
 }
 
 func describeArtifact(a v1alpha1.ArtifactStatus) string {
@@ -225,6 +263,30 @@ func formatFacts(facts []Fact) string {
 
 	return Table(rows)
 }
+
+// Expectation returns the parts of spec.expect, in the order in which they are checked.
+func Expectation(d *v1alpha1.Delegation) []Fact {
+	expected := d.Spec.Expect
+	if expected == nil {
+		return nil
+	}
+
+	var facts []Fact
+	for _, tool := range expected.Tools {
+		facts = append(facts, Fact{"tool " + Line(tool.Name, maxQuoted), formatPattern(tool.Response.Raw)})
+	}
+	if expected.Data != nil {
+		facts = append(facts, Fact{"data", formatPattern(expected.Data.Raw)})
+	}
+	if expected.Text != "" {
+		facts = append(facts, Fact{"text", strconv.Quote(expected.Text)})
+	}
+
+	return facts
+}
+
+// formatPattern cuts only a pattern that is too large to be checked.
+func formatPattern(pattern []byte) string { return Line(string(pattern), expect.MaxBytes) }
 
 // Metadata returns the entries of the metadata that the agent gave the task, such as its cost. The members of an
 // object have names such as usage.tokens.

@@ -53,15 +53,31 @@ func rawTimeline(d *v1alpha1.Delegation) []Event {
 	for i := range status.Questions {
 		events = append(events, questionEvents(&status.Questions[i])...)
 	}
-	if resolution := status.Delivery.Resolution; resolution != nil {
-		events = insertByTime(events, Event{resolution.Time.Time, "decided", describeResolution(resolution)})
-	}
-	if end := status.CompletionTime; end != nil && record.IsFinished(d) {
-		elapsed := duration.HumanDuration(state.Duration(d, end.Time))
-		events = append(events, Event{end.Time, "ended", state.Label(d) + " after " + elapsed})
+
+	if state.IsOverruled(d) {
+		events = append(events, endEvents(d, string(v1alpha1.ReasonExpectationNotMet))...)
+		return append(events, resolutionEvent(status.Delivery.Resolution))
 	}
 
-	return events
+	if resolution := status.Delivery.Resolution; resolution != nil {
+		events = insertByTime(events, resolutionEvent(resolution))
+	}
+	return append(events, endEvents(d, state.Label(d))...)
+}
+
+func resolutionEvent(resolution *v1alpha1.ResolutionStatus) Event {
+	return Event{resolution.Time.Time, "decided", describeResolution(resolution)}
+}
+
+// endEvents returns the end of a finished Delegation.
+func endEvents(d *v1alpha1.Delegation, outcome string) []Event {
+	end := d.Status.CompletionTime
+	if end == nil || !record.IsFinished(d) {
+		return nil
+	}
+
+	elapsed := duration.HumanDuration(state.Duration(d, end.Time))
+	return []Event{{end.Time, "ended", outcome + " after " + elapsed}}
 }
 
 // insertByTime inserts an event before the first later one, but never before the creation.

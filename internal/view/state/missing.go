@@ -20,16 +20,16 @@ func IsResultMissing(d *v1alpha1.Delegation) bool {
 // DescribeMissingJobResults is like ExplainMissingJobResults, and adds the command that downloads the results.
 func DescribeMissingJobResults(d *v1alpha1.Delegation) string {
 	text := ExplainMissingJobResults(d)
-	if text == "" || IsMarkedDone(d) || !canDownload(d) {
+	if text == "" || isDoneWithoutResults(d) || !canDownload(d) {
 		return text
 	}
 	return text + ". To get it from the agent: " + Prompt{}.downloadCommand(d)
 }
 
-// ExplainMissingJobResults is like DescribeMissingResults. For a job that was marked as done, it reports who did so and
-// why.
+// ExplainMissingJobResults is like DescribeMissingResults. For a job that was marked as done without results, it
+// reports who did so and why.
 func ExplainMissingJobResults(d *v1alpha1.Delegation) string {
-	if IsMarkedDone(d) && d.Spec.Continues == nil {
+	if isDoneWithoutResults(d) && d.Spec.Continues == nil {
 		return "there are no results: " + d.Status.Message()
 	}
 	return DescribeMissingResults(d.Status.Results)

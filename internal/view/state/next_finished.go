@@ -13,7 +13,7 @@ import (
 // resultStep returns the step that retrieves the results of a completed Delegation.
 func (p Prompt) resultStep(d *v1alpha1.Delegation) Step {
 	status := &d.Status
-	if IsMarkedDone(d) {
+	if isDoneWithoutResults(d) {
 		return Step{}
 	}
 
@@ -76,6 +76,9 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	}
 
 	retry := p.Command("retry", job)
+	if HasUnmetExpectation(job) {
+		return Step{"If the work wasn't done, or is safe to repeat, retry the job", retry + " --force"}
+	}
 	if HasLostTask(job) {
 		const advice = "The work may have been done. Before you retry with --force, ask the agent for the task again"
 		return Step{advice, p.downloadCommand(job)}
@@ -95,6 +98,24 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 		return Step{Advice: "Create a new job with a corrected spec"}
 	}
 	return Step{"Once the agent accepts such a message, retry the job", retry}
+}
+
+// OverruleStep returns the alternative if NextStep suggests retrying a job with an unmet expectation, because only the
+// user can tell whether the work was done. Otherwise it returns the zero value.
+func OverruleStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
+	job := rootCause(d, all)
+	if to := job.Spec.Continues; to != nil && record.IsFinished(job) {
+		reply := job
+		job = MapByName(all)[to.Name]
+		if job == nil || IsForOtherJob(reply, job) {
+			return Step{}
+		}
+	}
+
+	if !HasUnmetExpectation(job) {
+		return Step{}
+	}
+	return Step{"Check whether the work was done. If it was, mark the job as done", p.Command("resolve", job) + " --done"}
 }
 
 // messageIDStep suggests a new job only if the messageId is known to belong to a different message. A retry would reuse

@@ -37,6 +37,27 @@ func IsMarkedDone(d *v1alpha1.Delegation) bool {
 	return resolvedAsDone && d.Status.Phase == v1alpha1.PhaseCompleted
 }
 
+// HasUnmetExpectation reports whether a job has failed because of spec.expect, and can be marked as done or retried.
+func HasUnmetExpectation(d *v1alpha1.Delegation) bool {
+	return record.CanRetry(d) && record.Read(d).HasUnmetExpectation()
+}
+
+// IsOverruled reports whether a job was marked as done after it had failed its expectation, and so has kept its
+// results. Any other job ends with that decision, which sets status.omittedArtifacts.
+func IsOverruled(d *v1alpha1.Delegation) bool {
+	if !IsMarkedDone(d) || d.Spec.Continues != nil {
+		return false
+	}
+
+	status := &d.Status
+	return status.OmittedArtifacts == nil || status.CompletionTime.Before(&status.Delivery.Resolution.Time)
+}
+
+// isDoneWithoutResults reports whether a Delegation was marked as done before it had ended.
+func isDoneWithoutResults(d *v1alpha1.Delegation) bool {
+	return IsMarkedDone(d) && !IsOverruled(d)
+}
+
 // CheckResolution returns the outcome of a resolution that was written to d's spec. If it is neither applied nor
 // refused, the operator is still processing it.
 func CheckResolution(d *v1alpha1.Delegation, want v1alpha1.Resolution) (applied bool, refusal string) {

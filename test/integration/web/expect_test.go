@@ -1,0 +1,80 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package web
+
+import (
+	"net/http"
+	"net/url"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+func TestJobWithAnUnmetExpectationIsMarkedAsDoneOrRetried(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.EnforceApproverPolicy()
+	s.grant("edda", editor, viewer)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	link := s.linkOf("anna")
+
+	// fail creates a job whose retry would meet its expectation, and returns the form field that names its failure.
+	fail := func(name string) string {
+		s.Create(s.Script(name, "now").MessageID(name).ExpectText("retry-1").Build())
+		return "&seen=" + url.QueryEscape(compose.FailureID(s.AwaitReason(name, v1alpha1.ReasonExpectationNotMet)))
+	}
+
+	t.Run("an approver marks it as done, and its result stays", func(t *testing.T) {
+		request(t, link("conversation/done"), "action=done&note=checked"+fail("done"))
+
+		s.AwaitReason("done", v1alpha1.ReasonCompleted, "marked as done by anna: checked")
+		expectResponse(t, request(t, link("conversation/done"), ""), http.StatusOK, "result of done")
+	})
+
+	t.Run("a retry needs force", func(t *testing.T) {
+		form := "action=retry" + fail("again")
+
+		refused := request(t, link("conversation/again"), form)
+		request(t, link("conversation/again"), form+"&force=on")
+
+		assert.Contains(t, refused.url, refused.body, "confirm that the agent may do it twice")
+		s.AwaitPhase("again", v1alpha1.PhaseCompleted)
+		agent.RequireTasks("again", "again", "again-retry-1")
+	})
+
+	t.Run("a decision about another failure is refused", func(t *testing.T) {
+		fail("stale")
+
+		refused := request(t, link("conversation/stale"), "action=done&seen=other")
+
+		assert.Contains(t, refused.url, refused.body, "has changed since you opened the page")
+		assert.Equal(t, "resolution", s.Get("stale").Spec.Resolution, nil)
+	})
+
+	t.Run("an editor without the approve verb is offered only a retry", func(t *testing.T) {
+		fail("edited")
+
+		page := request(t, s.linkOf("edda")("conversation/edited"), "")
+
+		assert.Contains(t, page.url, page.body, "Retry this job")
+		assert.Omits(t, page.url, page.body, "Mark this job as done")
+	})
+}
+
+func TestListShowsARejectionBeforeTheResult(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "now ask=Pay?").Build())
+	s.AwaitPhase("mine", v1alpha1.PhaseInputRequired)
+
+	s.Create(s.Reply("no", "mine", "reject").Build())
+
+	awaitPage(t, s.linkOf("anna")("work"), "completed after a rejection “result of")
+}
