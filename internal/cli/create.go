@@ -39,6 +39,9 @@ With NAME or --message-id, you can repeat the command. It then finds the existin
 nothing. That also holds if a ConfigMap that the message refers to has changed. Only --message-id also keeps
 the work from being repeated after the job is deleted.
 
+Without --expect-text, --expect-data or --expect-tool, a job completes on the agent's word. With them, it fails if
+that evidence is missing. A JSON pattern needs only the members that matter.
+
 A failed or lost task may have done part of its work, which a retry repeats. --retries covers a failed task, and
 together with --on-unknown Resend also a task that the agent has lost.
 
@@ -51,6 +54,10 @@ const createExample = `  # Pipe a diff in, and the result out
 
   # Start one job per event, even if the event is redelivered
   kubectl delegation create --message-id event-4711 --agent finance --text 'Check invoice 4711'
+
+  # Succeed only if the agent's tool has made the refund
+  kubectl delegation create refund-17 --agent clerk --text 'Refund order 17' \
+    --expect-tool 'refund={"order": "17", "state": "refunded"}' --wait
 
   # Send a message with two tables that are in a ConfigMap
   kubectl delegation create reconcile-2026-09 --agent finance --text 'Reconcile September 2026' \
@@ -102,6 +109,7 @@ func (p *plugin) create() *cobra.Command {
 		"what to do if a message is in doubt; Resend may repeat work", "Escalate", "Resend")
 	d.bind(c)
 	d.bindLimits(c)
+	d.bindExpectation(c)
 
 	// A run or a copy takes its spec from its source.
 	f.VisitAll(func(flag *pflag.Flag) {

@@ -82,6 +82,36 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 			flags: `--text a --request-metadata {"customer":"c-17"}`,
 			want:  `"requestMetadata":{"customer":"c-17"}`,
 		},
+		"sets each part of an expectation": {
+			flags: `--text a --expect-text paid --expect-data {"done":true} --expect-tool pay={"q":"a=b"} --expect-tool log={"result":1}`,
+			want: `"expect":{"data":{"done":true},"text":"paid",` +
+				`"tools":[{"name":"pay","response":{"q":"a=b"}},{"name":"log","response":{"result":1}}]}`,
+		},
+		"rejects an empty pattern": {
+			flags:    "--text a --expect-data {}",
+			wantCode: 1,
+			want:     `"--expect-data" flag: write a JSON object with at least one member`,
+		},
+		"rejects an expected tool without a pattern": {
+			flags:    "--text a --expect-tool pay",
+			wantCode: 1,
+			want:     `"--expect-tool" flag: write the tool's name and a JSON object`,
+		},
+		"rejects too many expected tools": {
+			flags:    "--text a" + strings.Repeat(` --expect-tool pay={"ok":true}`, 17),
+			wantCode: 1,
+			want:     `"--expect-tool" flag: a job can expect at most 16 results`,
+		},
+		"rejects an expected text that is too long": {
+			flags:    "--text a --expect-text " + strings.Repeat("é", 257),
+			wantCode: 1,
+			want:     `"--expect-text" flag: specify a text of 1 to 256 characters`,
+		},
+		"rejects an expectation that is too large": {
+			flags:    `--text a --expect-data {"a":"` + strings.Repeat("x", 8<<10) + `"}`,
+			wantCode: 1,
+			want:     "--expect-data and --expect-tool: spec.expect has more than 8 KiB; keep only",
+		},
 		"accepts the largest 64-bit integer": {
 			flags: `--data {"n":9223372036854775807}`,
 			want:  `"data":{"n":9`,

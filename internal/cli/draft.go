@@ -15,6 +15,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 )
@@ -85,6 +86,9 @@ func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
 	if d.Spec.AgentRef.Name == "" {
 		return nil, errors.New("--agent is missing; specify a name from kubectl get remoteagents, or NAMESPACE/NAME")
 	}
+	if err := expect.Validate(d.Spec.Expect); err != nil {
+		return nil, fmt.Errorf("--expect-data and --expect-tool: %w", err)
+	}
 
 	d.nameFiles(d.Name)
 	return compose.Complete(d.Delegation, d.namespace)
@@ -145,6 +149,11 @@ func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation)
 	if store := d.Spec.Output.Store; store != "" && store != existing.Spec.Output.Store {
 		return fmt.Errorf("%s already exists, and its spec.output.store stays %s instead of %s; see %s",
 			existing.Name, existing.Spec.Output.Store, store, d.prompt.Command("describe", existing))
+	}
+
+	if d.Spec.Expect != nil && !isSameJSON(d.Spec.Expect, existing.Spec.Expect) {
+		d.note("warning: %s already exists, and isn't checked against this expectation; see %s",
+			existing.Name, d.prompt.Command("describe", existing))
 	}
 
 	return d.finish(ctx, existing, "unchanged")

@@ -98,7 +98,7 @@ func (d *draft) bind(c *cobra.Command) {
 	}
 }
 
-// bindLimits adds the flags that only a job has.
+// bindLimits adds the flags for the time limits and retries, which only a job has.
 func (d *draft) bindLimits(c *cobra.Command) {
 	f := c.Flags()
 	s := &d.Spec

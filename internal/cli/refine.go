@@ -29,6 +29,7 @@ func (p *plugin) refine() *cobra.Command {
 	c.Flags().StringVar(&d.Name, "name", "", "name of the new Delegation; NAME-refine-N by default")
 	d.bind(c)
 	d.bindLimits(c)
+	d.bindExpectation(c)
 	return c
 }
 

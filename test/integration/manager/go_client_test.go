@@ -25,15 +25,15 @@ func TestGoClientExample(t *testing.T) {
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	s.Create(s.RemoteAgent(agent.URL).Build())
 	s.StartManager()
-	submit := func(t *testing.T, name, script string) (string, error) {
-		out, err := s.In(t).Command(program, name, harness.AgentName, name+" "+script).CombinedOutput()
+	submit := func(t *testing.T, name, script, expected string) (string, error) {
+		out, err := s.In(t).Command(program, name, harness.AgentName, name+" "+script, expected).CombinedOutput()
 		return string(out), err
 	}
 
 	t.Run("prints the result on each run, and starts one task", func(t *testing.T) {
 		const want = "result of ship-18\n"
 		for range 2 {
-			if got, err := submit(t, "ship-18", ""); err != nil || got != want {
+			if got, err := submit(t, "ship-18", "", "result"); err != nil || got != want {
 				t.Errorf("got %q and the error %v; want %q", got, err, want)
 			}
 		}
@@ -45,7 +45,7 @@ func TestGoClientExample(t *testing.T) {
 
 	for name, size := range map[string]int{"long": 10_000, "chunked": 1_500_000} {
 		t.Run("prints all of a "+name+" result", func(t *testing.T) {
-			got, err := submit(t, name, fmt.Sprint("size=", size))
+			got, err := submit(t, name, fmt.Sprint("size=", size), "result")
 
 			if want := len("result of "+name+"\n") + size; err != nil || len(got) != want {
 				t.Errorf("got %d bytes and the error %v; want %d bytes: %.200s", len(got), err, want, got)
@@ -53,8 +53,16 @@ func TestGoClientExample(t *testing.T) {
 		})
 	}
 
+	t.Run("fails if the result lacks the expected text", func(t *testing.T) {
+		got, err := submit(t, "unproven", "", "is shipped")
+
+		if err == nil || !strings.Contains(got, "the reason ExpectationNotMet") {
+			t.Errorf("got %q and the error %v; want a failure with its reason", got, err)
+		}
+	})
+
 	t.Run("reports why a job has failed", func(t *testing.T) {
-		got, err := submit(t, "broken", "fail=1")
+		got, err := submit(t, "broken", "fail=1", "result")
 
 		if err == nil || !strings.Contains(got, "the reason Failed") {
 			t.Errorf("got %q and the error %v; want a failure with its reason", got, err)

@@ -1,0 +1,129 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"testing"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2asrv"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+// claimRefund says that it has made a refund, although its tool has declined it.
+func claimRefund(call *a2asrv.ExecutorContext) a2a.Event {
+	report := a2a.NewDataPart(map[string]any{"name": "refund", "response": map[string]any{"state": "declined"}})
+	report.Metadata = map[string]any{"adk_type": "function_response"}
+
+	task := a2a.NewSubmittedTask(call, call.Message)
+	task.Status.State = a2a.TaskStateCompleted
+	task.History = append(task.History, a2a.NewMessage(a2a.MessageRoleAgent, report))
+	task.Artifacts = []*a2a.Artifact{{ID: "answer", Name: "answer.txt", Parts: a2a.ContentParts{a2a.NewTextPart("It is refunded.")}}}
+	return task
+}
+
+func TestUnmetExpectationShowsTheEvidenceAndBothWaysOn(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, claimRefund)).Build())
+
+	ran := expectOutput(t, s, `create x --agent `+harness.AgentName+` --text Refund --expect-tool refund={"state":"refunded"} --wait`,
+		exitFailed, "no result of the tool refund matches", "kubectl delegation describe x")
+
+	assert.Equal(t, "stdout", ran.Stdout, "")
+	expectOutput(t, s, "result x", exitFailed)
+	expectOutput(t, s, "describe x", exitSuccess,
+		`expects tool refund {"state":"refunded"}`,
+		"result It is refunded.",
+		`tools [{"name":"refund","response":{"state":"declined"}}]`,
+		"kubectl delegation resolve x --done",
+		"kubectl delegation retry x --force",
+	)
+	startWebUI(t, s).expect("conversation/x",
+		"tool refund", `{"state":"refunded"}`, "It is refunded.", "declined", "Mark this job as done", "Retry this job")
+}
+
+func TestOverruledJobKeepsItsResults(t *testing.T) {
+	t.Parallel()
+
+	for name, answer := range map[string]harness.Answer{"a task": harness.AnswerCompletedTask, "a direct message": harness.AnswerMessage} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := cluster.Space(t)
+			s.StartManager()
+			s.Create(s.RemoteAgent(harness.StartInstantAgent(t, answer)).Build(), s.Message("x", "Pay").ExpectText("paid").Build())
+			requireOutput(t, s, "create next --from-artifact x --agent "+harness.AgentName, exitSuccess)
+			s.AwaitReason("next", v1alpha1.ReasonDependencyFailed)
+			expectOutput(t, s, "describe next", exitSuccess, "resolve x --done", "retry x --force")
+
+			requireOutput(t, s, "resolve x --done --note checked", exitSuccess, "x resolved")
+
+			result := expectOutput(t, s, "result x", exitSuccess)
+			assert.Equal(t, "stdout", result.Stdout, "42")
+			assert.Equal(t, "stderr", result.Stderr, "")
+			expectOutput(t, s, "artifacts x", exitSuccess, "To print the main result")
+			described := expectOutput(t, s, "describe x", exitSuccess,
+				"ended ExpectationNotMet after", "admin chose Done: checked", "kubectl delegation result x")
+			assert.Omits(t, "stdout", described.Stdout, "no results")
+			startWebUI(t, s).expectNot("conversation/x", "no results")
+			s.AwaitPhase("next", v1alpha1.PhaseCompleted)
+		})
+	}
+}
+
+func TestUnmetExpectationIsRetriedOnlyByForce(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := startScripted(t, s)
+	s.Create(s.Script("x", "now").MessageID("m").ExpectText("retry-1").Build())
+	s.AwaitReason("x", v1alpha1.ReasonExpectationNotMet)
+
+	expectOutput(t, s, "retry x", exitError, "its work may have been done", "retry x --force")
+	expectOutput(t, s, "retry x --force --wait", exitSuccess, "result of m-retry-1")
+
+	agent.RequireTasks("x", "m", "m-retry-1")
+}
+
+func TestExpectationOfARefinementACopyAndARepeatedCommand(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.Create(s.RemoteAgent("http://" + harness.FreeAddress(t)).Build())
+	create := "create x --agent " + harness.AgentName + " --text Pay --expect-text "
+	const printText = " -o jsonpath={.spec.expect.text}"
+	requireOutput(t, s, create+"paid", exitSuccess)
+
+	t.Run("a refinement has its own", func(t *testing.T) {
+		assert.Equal(t, "text", expectOutput(t, s, "refine x Undo --expect-text undone"+printText, exitSuccess).Stdout, "undone")
+	})
+	t.Run("a copy has that of its source", func(t *testing.T) {
+		assert.Equal(t, "text", expectOutput(t, s, "create y --from x"+printText, exitSuccess).Stdout, "paid")
+	})
+	t.Run("a repeated command warns that it changes nothing", func(t *testing.T) {
+		expectOutput(t, s, create+"booked", exitSuccess, "unchanged", "isn't checked against this expectation")
+	})
+}
+
+func TestJobThatCompletesAfterARejectionSaysSoBesideItsResult(t *testing.T) {
+	t.Parallel()
+	const summary = "completed after a rejection"
+	s := cluster.Space(t)
+	startScripted(t, s)
+	s.Create(s.Script("x", "now ask=Pay?").Build())
+	s.AwaitPhase("x", v1alpha1.PhaseInputRequired)
+
+	s.Create(s.Reply("no", "x", "reject").Build())
+	s.AwaitPhase("x", v1alpha1.PhaseCompleted)
+
+	for _, command := range []string{"get x", "watch x", "describe x"} {
+		expectOutput(t, s, command, exitSuccess, summary)
+	}
+	ui := startWebUI(t, s)
+	for _, page := range []string{"conversation/x", "inbox/x"} {
+		ui.expect(page, summary)
+	}
+}
