@@ -49,6 +49,17 @@ func TestEachTaskHasItsQuestionAndFailureAndAcceptedRepliesHaveNone(t *testing.T
 	webhook.require(t, "d/question-1", "d/failure", "d/retry-1-question-1", "d/retry-1-failure", "last/failure")
 }
 
+func TestUnmetExpectationIsAFailureAndNoCompletion(t *testing.T) {
+	d := &v1alpha1.Delegation{Status: finished(v1alpha1.PhaseFailed, v1alpha1.ReasonExpectationNotMet)}
+	d.Status.State = v1alpha1.TaskStateCompleted
+
+	events := allEvents(d)
+
+	if len(events) != 1 || events[0].trigger != onFailure {
+		t.Errorf("got the events %+v, want only a failure", events)
+	}
+}
+
 func TestQuestionOfARetryWarnsOfTheEarlierTask(t *testing.T) {
 	d := &v1alpha1.Delegation{Status: asking("Refund?")}
 	d.Status.Delivery.Retry = 1

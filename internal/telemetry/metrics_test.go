@@ -35,6 +35,21 @@ a2a_delegation_finished_total{agent="finance",agent_namespace="books",class="Fai
 	}
 }
 
+// The alert DelegationFailed selects that class.
+func TestUnmetExpectationIsCountedInTheClassFailed(t *testing.T) {
+	d := delegationTo("finance", v1alpha1.PhaseFailed, "ExpectationNotMet", 0)
+	d.Status.State = v1alpha1.TaskStateCompleted
+	t.Cleanup(func() { ForgetAgent(finance) })
+
+	CountChanges(finance, &v1alpha1.Delegation{}, d, time.Unix(90, 0))
+
+	const want = `a2a_delegation_finished_total{agent="finance",agent_namespace="books",class="Failed",namespace="team",phase="Failed"} 1
+`
+	if diff := cmp.Diff(want, scrape(finished)); diff != "" {
+		t.Errorf("unexpected metrics (-want +got):\n%s", diff)
+	}
+}
+
 func TestMetricsPassThePrometheusLinter(t *testing.T) {
 	recordAllMetrics(t)
 

@@ -43,6 +43,7 @@ func TestArgoCD(t *testing.T) {
 			"a rename with Orphan first keeps the tasks":        renameWithOrphanFirst,
 			"a TTL is refused for jobs and allowed for results": refuseTimeToLive,
 			"everyday changes repeat no work":                   workForADay,
+			"an unmet expectation is degraded until overruled":  overruleAnExpectation,
 			"each action takes effect":                          runActions,
 		} {
 			t.Run(name, func(t *testing.T) {
@@ -129,6 +130,22 @@ func workForADay(tm *team) {
 	tm.requireOneTask("next", a2a.TaskStateCompleted)
 	tm.agent.RequireTasks("fails", "m-fails", "m-fails-retry-1")
 	tm.agent.RequireReplies("Pay? yes")
+}
+
+// overruleAnExpectation decides with the plugin, which Git doesn't show.
+func overruleAnExpectation(tm *team) {
+	awaitApplication := func(health string) {
+		tm.Kubectl("wait", "--for=jsonpath={.status.health.status}="+health, "--namespace=argocd", "application/"+tm.Namespace)
+	}
+
+	tm.merge(tm.Script("pay", "").MessageID("m-pay").ExpectText("paid").Build())
+	tm.AwaitReason("pay", v1alpha1.ReasonExpectationNotMet)
+	awaitApplication(degraded)
+
+	tm.Kubectl("delegation", "resolve", "pay", "--done")
+
+	awaitApplication(healthy)
+	tm.requireOneTask("pay", a2a.TaskStateCompleted)
 }
 
 // cancelAndRetry makes two decisions with the plugin, which Git doesn't show.

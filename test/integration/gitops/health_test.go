@@ -318,6 +318,15 @@ var states = []state{
 		wantKstatus: status.FailedStatus,
 	},
 	{
+		name:        "a job whose completed task lacks the expected evidence is degraded",
+		agent:       agentWithTasksIn(a2a.TaskStateCompleted),
+		spec:        func(d *v1alpha1.DelegationSpec) { d.Expect = &v1alpha1.Expectation{Text: "paid"} },
+		phase:       v1alpha1.PhaseFailed,
+		reason:      "ExpectationNotMet",
+		wantArgo:    degraded,
+		wantKstatus: status.FailedStatus,
+	},
+	{
 		name:        "a job whose task is rejected is degraded",
 		agent:       agentWithTasksIn(a2a.TaskStateRejected),
 		phase:       v1alpha1.PhaseRejected,
