@@ -201,7 +201,7 @@ func (r *fakeReplica) newAttempt(scope *reconcileScope, call outbox.Call, done f
 	attempt.Deadline = attempt.Started.Add(call.Timeout)
 
 	attempt.checkedAt = attempt.Started
-	if poll := r.memory(scope.id).calls[outbox.CallKey{wire.GetTask, call.Envelope.TaskID}]; poll != nil {
+	if poll := r.memory(scope.id).calls[outbox.CallKey{Operation: wire.GetTask, TaskID: call.Envelope.TaskID}]; poll != nil {
 		attempt.checkedAt = poll.Started
 	}
 
