@@ -24,6 +24,7 @@ from google.adk.agents import InvocationContext
 from google.adk.apps import App
 from google.adk.flows.llm_flows.functions import generate_request_confirmation_event
 from google.adk.sessions import DatabaseSessionService, Session
+from google.genai.types import FinishReason
 
 from resume import describe_error
 
@@ -95,11 +96,17 @@ class _ResumingRunner(Runner):
         try:
             async with aclosing(self._start_or_continue(**request)) as events:
                 async for event in events:
+                    if event.finish_reason == FinishReason.MAX_TOKENS:  # ADK 2.17 would take half an answer as a result
+                        yield self._failure("MAX_TOKENS", "The model stopped at its token limit.")
+                        return
                     yield _without_error_text(event)
         except Exception as error:
             # ADK's executor would report only an id to search for in the log.
             logger.exception("The run in session %s failed", request["session_id"])
-            yield Event(author=self.agent.name, error_code=type(error).__name__, error_message=describe_error(error))
+            yield self._failure(type(error).__name__, describe_error(error))
+
+    def _failure(self, code: str, cause: str) -> Event:
+        return Event(author=self.agent.name, error_code=code, error_message=cause)
 
     async def _start_or_continue(self, *, user_id: str, session_id: str, **request) -> AsyncIterator[Event]:
         session = await self.session_service.get_session(app_name=self.app_name, user_id=user_id, session_id=session_id)

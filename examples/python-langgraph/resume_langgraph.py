@@ -41,9 +41,19 @@ class GraphExecutor(AgentExecutor):
 
         if interrupts := output.get("__interrupt__"):
             await updater.requires_input(_question(updater, context.current_task, interrupts[0]))
-        else:
-            await updater.add_artifact([Part(text=output["messages"][-1].text)], artifact_id="result", name="result")
-            await updater.complete()
+            return
+
+        # The SDK moves this message to the task's history. As an artifact, it would be stored with every job.
+        if reports := [_tool_report(result) for result in await self._tool_results(config)]:
+            await updater.start_work(updater.new_agent_message(reports))
+
+        answer = output["messages"][-1]
+        if _is_truncated(answer):
+            await updater.failed(updater.new_agent_message([Part(text="The model stopped at its token limit.")]))
+            return
+
+        await updater.add_artifact([Part(text=answer.text)], artifact_id="result", name="result")
+        await updater.complete()
 
     async def cancel(self, context: RequestContext, event_queue: EventQueue) -> None:
         await TaskUpdater(event_queue, context.task_id, context.context_id).cancel()
@@ -64,6 +74,30 @@ class GraphExecutor(AgentExecutor):
         """Unlike aget_state, leaves out the writes of an unfinished step, which a new input discards."""
         found = [state async for state in self.graph.aget_state_history(config, filter=metadata, limit=1)]
         return found[0] if found else None
+
+    async def _tool_results(self, config: dict) -> list[ToolMessage]:
+        """Returns what the tools have returned in all runs of this task.
+
+        It reads the task's checkpoints, because the final state also has earlier tasks, and may have been summarized.
+        """
+        states = [state async for state in self.graph.aget_state_history(config, filter=config["metadata"])]
+        before_task, *steps = [state.values.get("messages", []) for state in reversed(states)]
+
+        earlier = {m.id for m in before_task}
+        added = {m.id: m for messages in steps for m in messages if m.id not in earlier}
+        return [m for m in added.values() if m.type == "tool" and m.name]  # _end_of_unfinished_task sets no name
+
+
+def _tool_report(result: ToolMessage) -> Part:
+    """Returns the evidence for a job's spec.expect.tools. A result whose status is "error" never matches."""
+    report = {"name": result.name, "response": result.text, "status": result.status}
+    return Part(data={"struct_value": report}, metadata={"type": "tool_result"})
+
+
+def _is_truncated(answer: BaseMessage) -> bool:
+    """LangChain passes on each provider's own name for the token limit."""
+    reason = answer.response_metadata.get("finish_reason") or answer.response_metadata.get("stop_reason")
+    return reason in ("length", "max_tokens", "MAX_TOKENS")
 
 
 def _end_of_unfinished_task(state: StateSnapshot | None) -> list[BaseMessage]:
