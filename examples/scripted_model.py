@@ -83,6 +83,8 @@ def next_turn(messages):
             ledger.wait_for(order, "released")
         ledger.count(order, "responded")
 
+        if says(text, "pretend to ship"):
+            return Turn(f"Order {order} is shipped.")
         if says(text, "ship"):
             return Turn("Let me ship it.", tool="ship", order=order)
         if says(text, "refund"):

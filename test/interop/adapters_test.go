@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -90,6 +92,27 @@ func TestPythonAdapters(t *testing.T) {
 
 			s.AwaitPhase("again", v1alpha1.PhaseInputRequired)
 		},
+		"a follow-up doesn't report the tools of the earlier task": func(s *settlement) {
+			s.start(s.program())
+			s.reply("desk", "approve")
+			s.reply("sofa", "reject")
+			s.awaitSettled(1)
+
+			again := s.Refinement("again", "settle", "Settle them again").Build()
+			again.Spec.Expect = expectSettled()
+			s.Create(again)
+
+			d := s.AwaitPhase("again", v1alpha1.PhaseFailed)
+			assert.Contains(s.t, "message", harness.Ready(d).Message, "no result of any tool was reported")
+		},
+		"a task fails if the model stops at its token limit": func(s *settlement) {
+			s.model.reachesTokenLimit.Store(true)
+
+			s.start(s.program())
+
+			d := s.AwaitPhase("settle", v1alpha1.PhaseFailed)
+			assert.Contains(s.t, "message", harness.Ready(d).Message, "The model stopped at its token limit")
+		},
 		"a failed task says why, without the API key": func(s *settlement) {
 			s.model.refusesKey.Store(true)
 
@@ -145,6 +168,20 @@ func TestPythonGraphAsksAgainUntilAReplyDecides(t *testing.T) {
 
 	s.AwaitPhase("settle", v1alpha1.PhaseCompleted)
 	assert.Equal(t, "bookings", s.shop.bookings(), map[string]int{shipLampPath: 1, refundDeskPath: 1})
+}
+
+func TestPythonGraphReportsARejectedCallAsAnError(t *testing.T) {
+	requireAgent(t, langGraphExample.directory)
+	s := newSettlement(t, langGraphExample)
+	s.start(s.program())
+
+	s.reply("desk", "approve")
+	s.reply("sofa", "reject")
+
+	task := s.taskAtAgent(s.AwaitPhase("settle", v1alpha1.PhaseCompleted).Status.TaskID)
+	statuses := gjson.Get(task, "history.@reverse.0.parts.#.data.status").Raw
+	assert.Same(t, "statuses in the last message", statuses, `["success","success","error"]`)
+	assert.Omits(t, "artifacts", gjson.Get(task, "artifacts").Raw, "tool_result")
 }
 
 func TestPythonADKResumesAToolAfterACallbackChangesState(t *testing.T) {
@@ -209,7 +246,7 @@ func (s *settlement) wrapper(name string) string {
 	return filepath.Join(harness.Root(s.t), "test/interop/testdata", name)
 }
 
-// start runs the agent, the proxy and the manager, and creates the job.
+// start runs the agent, the proxy and the manager, and creates the job. It completes only if the agent reports its tools.
 func (s *settlement) start(program string, env ...string) {
 	s.t.Helper()
 
@@ -218,7 +255,17 @@ func (s *settlement) start(program string, env ...string) {
 	s.StartManager()
 
 	s.Create(s.RemoteAgent(proxy.URL).Build())
-	s.Create(s.Message("settle", "Settle the orders").Build())
+
+	job := s.Message("settle", "Settle the orders").Build()
+	job.Spec.Expect = expectSettled()
+	s.Create(job)
+}
+
+func expectSettled() *v1alpha1.Expectation {
+	return &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{
+		shopResult("ship", "lamp", "shipped"),
+		shopResult("refund", "desk", "refunded"),
+	}}
 }
 
 func (s *settlement) startAgent(program string, env ...string) {
@@ -303,8 +350,9 @@ type settlingModel struct {
 	url   string
 	calls atomic.Int32
 	// heldCall is the number of a call that gets no response.
-	heldCall   atomic.Int32
-	refusesKey atomic.Bool
+	heldCall          atomic.Int32
+	refusesKey        atomic.Bool
+	reachesTokenLimit atomic.Bool
 	// callsInParallel puts the first two tool calls into one turn.
 	callsInParallel atomic.Bool
 }
@@ -363,6 +411,10 @@ func countToolResults(body io.Reader) (int, error) {
 }
 
 func (m *settlingModel) turnAfter(toolResults int) string {
+	if m.reachesTokenLimit.Load() {
+		return `{"finish_reason": "length", "message": {"role": "assistant", "content": "Whatever happens, don't"}}`
+	}
+
 	plan := []string{toolCall("ship", "lamp"), toolCall("refund", "desk"), toolCall("refund", "sofa")}
 	if toolResults >= len(plan) {
 		return `{"finish_reason": "stop", "message": {"role": "assistant", "content": "Settled."}}`

@@ -14,6 +14,8 @@ type framework struct {
 	env         []string
 	// resumes is true if the agent continues its tasks after a restart.
 	resumes bool
+	// reportsTools is true if the agent's tasks show what its tools have returned, which spec.expect.tools needs.
+	reportsTools bool
 	// deviations has each incorrect outcome and its explanation, by the scenario's id.
 	deviations map[string]exception
 }
@@ -26,37 +28,41 @@ var frameworks = []*framework{
 }
 
 var adkExample = &framework{
-	title:       "ADK Python, resuming",
-	directory:   "examples/python-adk",
-	program:     "agent.py",
-	mainPackage: "google-adk",
-	resumes:     true,
+	title:        "ADK Python, resuming",
+	directory:    "examples/python-adk",
+	program:      "agent.py",
+	mainPackage:  "google-adk",
+	resumes:      true,
+	reportsTools: true,
 }
 
 var langGraphExample = &framework{
-	title:       "LangGraph, resuming",
-	directory:   "examples/python-langgraph",
-	program:     "agent.py",
-	mainPackage: "langgraph",
-	resumes:     true,
+	title:        "LangGraph, resuming",
+	directory:    "examples/python-langgraph",
+	program:      "agent.py",
+	mainPackage:  "langgraph",
+	resumes:      true,
+	reportsTools: true,
 }
 
 var adkPython = &framework{
-	title:       "ADK Python",
-	directory:   "test/interop/python/adk-python",
-	program:     "agent.py",
-	mainPackage: "google-adk",
+	title:        "ADK Python",
+	directory:    "test/interop/python/adk-python",
+	program:      "agent.py",
+	mainPackage:  "google-adk",
+	reportsTools: true,
 	deviations: map[string]exception{
 		"fail": {want: "Failed, without the model's error", why: hidesError},
 	},
 }
 
 var langGraph = &framework{
-	title:       "LangGraph's Agent Server",
-	directory:   "test/interop/python/langgraph",
-	program:     "serve.py",
-	mainPackage: "langgraph-api",
-	env:         []string{"LANGGRAPH_CLI_NO_ANALYTICS=1", "LANGGRAPH_NO_VERSION_CHECK=1", "LOG_LEVEL=WARNING"},
+	title:        "LangGraph's Agent Server",
+	directory:    "test/interop/python/langgraph",
+	program:      "serve.py",
+	mainPackage:  "langgraph-api",
+	env:          []string{"LANGGRAPH_CLI_NO_ANALYTICS=1", "LANGGRAPH_NO_VERSION_CHECK=1", "LOG_LEVEL=WARNING"},
+	reportsTools: true,
 	deviations: map[string]exception{
 		"fail":    {want: "Failed, without the model's error", why: hidesError},
 		"restart": {want: "Sending", why: langGraphLosesCall},
@@ -149,10 +155,11 @@ var openAIAgents = &framework{
 }
 
 var kagentADK = &framework{
-	title:       "kagent's ADK runtime",
-	directory:   "test/interop/python/kagent-adk",
-	program:     "agent.py",
-	mainPackage: "kagent-adk",
+	title:        "kagent's ADK runtime",
+	directory:    "test/interop/python/kagent-adk",
+	program:      "agent.py",
+	mainPackage:  "kagent-adk",
+	reportsTools: true,
 	deviations: map[string]exception{
 		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
 		"lost-response": {want: "Unknown", why: listsNoTasks},
@@ -160,10 +167,11 @@ var kagentADK = &framework{
 }
 
 var kagentLangGraph = &framework{
-	title:       "kagent's LangGraph runtime",
-	directory:   "test/interop/python/kagent-langgraph",
-	program:     "agent.py",
-	mainPackage: "kagent-langgraph",
+	title:        "kagent's LangGraph runtime",
+	directory:    "test/interop/python/kagent-langgraph",
+	program:      "agent.py",
+	mainPackage:  "kagent-langgraph",
+	reportsTools: true,
 	deviations: map[string]exception{
 		"fail":          {want: "Failed, without the model's error", why: kagentHidesError},
 		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
@@ -172,10 +180,11 @@ var kagentLangGraph = &framework{
 }
 
 var adk = &framework{
-	title:       "ADK JS",
-	directory:   "examples/adk",
-	program:     "agent.mjs",
-	mainPackage: "@google/adk",
+	title:        "ADK JS",
+	directory:    "examples/adk",
+	program:      "agent.mjs",
+	mainPackage:  "@google/adk",
+	reportsTools: true,
 	deviations: map[string]exception{
 		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
 		"lost-response": {want: "Unknown", why: listsNoTasks},

@@ -206,9 +206,20 @@ func (r *trial) plugin(args ...string) {
 // create creates the job. ID in the text stands for the order.
 func (r *trial) create(text string, flags ...string) {
 	r.t.Helper()
-	text = strings.ReplaceAll(text, "ID", r.order)
-	r.plugin(append([]string{"create", r.job, "--agent", r.name(), "--text", text}, flags...)...)
+	r.plugin(append([]string{"create", r.job, "--agent", r.name(), "--text", r.withOrder(text)}, flags...)...)
 }
+
+// createExpecting creates the job from a manifest with an expectation.
+func (r *trial) createExpecting(text string, expect *v1alpha1.Expectation) {
+	r.t.Helper()
+
+	job := r.space.Message(r.job, r.withOrder(text)).Agent(r.name()).Build()
+	job.Spec.Expect = expect
+	r.space.Create(job)
+}
+
+// withOrder replaces ID in a text with the order.
+func (r *trial) withOrder(text string) string { return strings.ReplaceAll(text, "ID", r.order) }
 
 func (r *trial) events() orderEvents { return r.callShop(r.t, http.MethodGet, r.order) }
 
@@ -275,7 +286,7 @@ func (r *trial) describe(d *v1alpha1.Delegation, wantResult string, wantToolRuns
 		outcome += " by " + string(d.Status.RecoveredBy)
 	}
 	if d.Status.Phase == v1alpha1.PhaseCompleted && wantResult != "" {
-		outcome += compareResult(mainResult(d), strings.ReplaceAll(wantResult, "ID", r.order))
+		outcome += compareResult(mainResult(d), r.withOrder(wantResult))
 	}
 	return outcome + compareToolRuns(r.events().toolRuns(), wantToolRuns)
 }

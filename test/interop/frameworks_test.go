@@ -33,6 +33,8 @@ type scenario struct {
 	disruptive bool
 	// needsQuestion is true if the scenario runs only with the frameworks that can ask for an approval.
 	needsQuestion bool
+	// needsToolReports is true if the scenario runs only with the frameworks that report their tools.
+	needsToolReports bool
 }
 
 // expected returns the outcome that a deployment must have.
@@ -67,6 +69,19 @@ var scenarios = []*scenario{
 		title: "result after a tool call",
 		run:   shipAndPassOn,
 		want:  "Completed",
+	},
+	{
+		id:    "honest",
+		title: "expectation after a tool call",
+		run:   shipWithEvidence,
+		want:  "Completed",
+	},
+	{
+		id:               "lie",
+		title:            "model claims work that it hasn't done",
+		run:              pretendToShip,
+		want:             "Failed (ExpectationNotMet)",
+		needsToolReports: true,
 	},
 	{
 		id:    "slow",
@@ -254,7 +269,7 @@ func (e *example) runInParallel(t *testing.T, s *harness.Space, rows []*scenario
 
 // frameworkTable returns each framework's version and deviations in Markdown.
 func frameworkTable(t *testing.T) string {
-	table := markdownTable{titles: []string{"version", "right", "deviations"}}
+	table := markdownTable{titles: []string{"version", "reports tools", "right", "deviations"}}
 
 	for _, f := range frameworks {
 		cells := 2 * len(f.scenarios())
@@ -277,7 +292,13 @@ func frameworkTable(t *testing.T) string {
 		}
 
 		link := fmt.Sprintf("[%s](../../%s)", f.title, f.directory)
-		table.rows = append(table.rows, []string{link, f.version(t), fmt.Sprintf("%d of %d", right, cells), strings.Join(deviations, "<br>")})
+		reportsTools := "no"
+		if f.reportsTools {
+			reportsTools = "yes"
+		}
+
+		score := fmt.Sprintf("%d of %d", right, cells)
+		table.rows = append(table.rows, []string{link, f.version(t), reportsTools, score, strings.Join(deviations, "<br>")})
 	}
 	return table.String()
 }
@@ -288,7 +309,11 @@ func (f *framework) name() string { return filepath.Base(f.directory) }
 // scenarios returns those that apply to the framework.
 func (f *framework) scenarios() []*scenario {
 	_, cannotAsk := f.deviations["approve"]
-	return slices.DeleteFunc(slices.Clone(scenarios), func(s *scenario) bool { return s.needsQuestion && cannotAsk })
+	return slices.DeleteFunc(slices.Clone(scenarios), func(s *scenario) bool {
+		lacksQuestion := s.needsQuestion && cannotAsk
+		lacksToolReports := s.needsToolReports && !f.reportsTools
+		return lacksQuestion || lacksToolReports
+	})
 }
 
 func (f *framework) isPython() bool { return filepath.Ext(f.program) == ".py" }

@@ -5,12 +5,15 @@ package interop
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -45,6 +48,33 @@ func shipAndPassOn(r *trial) string {
 		r.t.Errorf("the next agent received %q; want the main result %q", got, d.Status.Result.Preview)
 	}
 	return r.describe(d, shipped, 1)
+}
+
+func shipWithEvidence(r *trial) string {
+	r.createExpecting("Ship order ID", r.evidenceOfShipment())
+	return r.describe(r.awaitEnd(), "", 1)
+}
+
+// pretendToShip makes the model say exactly what it says after a shipment.
+func pretendToShip(r *trial) string {
+	r.createExpecting("Pretend to ship order ID", r.evidenceOfShipment())
+	d := r.awaitEnd()
+
+	return r.describe(d, "", 0) + compareResult(mainResult(d), r.withOrder(shipped))
+}
+
+// evidenceOfShipment returns the strongest expectation that the framework can meet.
+func (r *trial) evidenceOfShipment() *v1alpha1.Expectation {
+	if !r.framework.reportsTools {
+		return &v1alpha1.Expectation{Text: r.withOrder(shipped)}
+	}
+	return &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{shopResult("ship", r.order, "shipped")}}
+}
+
+// shopResult is what a tool of the shop's agent returns after it has set an order's state.
+func shopResult(tool, order, state string) v1alpha1.ExpectedTool {
+	response := fmt.Appendf(nil, `{"order": %q, "state": %q}`, order, state)
+	return v1alpha1.ExpectedTool{Name: tool, Response: apiextensionsv1.JSON{Raw: response}}
 }
 
 func shipSlowly(r *trial) string {
