@@ -93,6 +93,12 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
             with self.subTest(request_metadata=other), self.assertRaises(KeyInUse):
                 await self.jobs.submit("customer", "scripted", "first", request_metadata=other)
 
+    async def test_a_key_is_refused_for_another_expectation(self):
+        await self.jobs.submit("unchecked", "scripted", "first")
+
+        with self.assertRaises(KeyInUse):
+            await self.jobs.submit("unchecked", "scripted", "first", expect={"text": "done"})
+
     async def test_a_key_stays_used_after_its_job_is_deleted(self):
         job = await self.jobs.submit("deleted", "scripted", "first now")
         await self.jobs.result(job)
@@ -106,6 +112,16 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         job = await self.jobs.submit("broken", "scripted", "broken fail=1")
 
         await self.assert_unsuccessful("Failed", self.jobs.result(job))
+
+    async def test_an_unmet_expectation_raises_with_what_the_agent_said(self):
+        shipped = {"name": "ship", "response": {"state": "shipped"}}
+        job = await self.jobs.submit("ship/27", "clerk", "Pretend to ship order 27", expect={"tools": [shipped]})
+
+        with self.assertRaises(Unsuccessful) as raised:
+            await self.jobs.result(job)
+
+        self.assertEqual(raised.exception.reason, "ExpectationNotMet")
+        self.assertEqual(raised.exception.preview, "Order 27 is shipped.")
 
     async def test_a_result_is_read_from_one_config_map_or_several(self):
         for size in (10_000, 2_000_000):
