@@ -194,16 +194,6 @@ type DelegationScheduleStatus struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=256
 	MissedTimes []metav1.Time `json:"missedTimes,omitempty"`
-	// observedSchedule is spec.schedule and the time zone, as last observed by the operator.
-	// This field is internal to the operator and may change in any release.
-	// +optional
-	// +kubebuilder:validation:MaxLength=512
-	ObservedSchedule string `json:"observedSchedule,omitempty"`
-	// lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
-	// time.
-	// This field is internal to the operator and may change in any release.
-	// +optional
-	LastEditTime *metav1.Time `json:"lastEditTime,omitempty"`
 	// lastSuccessfulTime is when a run last completed.
 	// +optional
 	LastSuccessfulTime *metav1.Time `json:"lastSuccessfulTime,omitempty"`
@@ -223,6 +213,21 @@ type DelegationScheduleStatus struct {
 	// +listMapKey=type
 	// +kubebuilder:validation:MaxItems=32
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
+	// internal is the operator's own state. It isn't part of the stable API, and may change in any release.
+	// +optional
+	Internal ScheduleInternal `json:"internal,omitzero"`
+}
+
+// ScheduleInternal is the operator's own state in a DelegationScheduleStatus. It may change in any release.
+type ScheduleInternal struct {
+	// observedSchedule is spec.schedule and the time zone, as last observed by the operator.
+	// +optional
+	// +kubebuilder:validation:MaxLength=512
+	ObservedSchedule string `json:"observedSchedule,omitempty"`
+	// lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
+	// time.
+	// +optional
+	LastEditTime *metav1.Time `json:"lastEditTime,omitempty"`
 }
 
 // ActiveRun names a run that is not finished.

@@ -33,7 +33,7 @@ const (
 )
 
 // Reason is a condition reason, shared by all kinds in this group. The condition's message provides the details.
-// A release may add reasons, but existing ones keep their meanings.
+// A release may add reasons. Existing ones keep their meanings, except for most of those in ClassInProgress.
 type Reason string
 
 // Class groups reasons by what they mean for a user, so that clients needn't know each reason.
@@ -54,7 +54,8 @@ const (
 	ClassFailed Class = "Failed"
 )
 
-// Reasons of ClassInProgress.
+// Reasons of ClassInProgress. A release may rename, split or merge them, except for ReasonCancelRefused and
+// ReasonResultsNotStored, which the health check for Argo CD reads.
 const (
 	// ReasonWorking means that the agent has a task that is running or about to start, as the phase indicates.
 	ReasonWorking Reason = "Working"

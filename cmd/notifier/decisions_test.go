@@ -91,7 +91,7 @@ func TestAcceptedReplyIsSentWithoutItsJob(t *testing.T) {
 	s.Create(s.ReplyTo("reply", "deleted", harness.AnyDigest, "x"+strings.Repeat("é", maxReplyBytes)).Build())
 
 	accepted := v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, CompletionTime: new(metav1.Now())}
-	accepted.Delivery.RepliesTo = v1alpha1.QuestionPosition{Number: 2, TaskID: "t-1"}
+	accepted.Delivery.Internal.RepliesTo = v1alpha1.QuestionPosition{Number: 2, TaskID: "t-1"}
 	setStatus(t, s, "reply", accepted)
 
 	truncated := "x" + strings.Repeat("é", maxReplyBytes/2-1) + "…"

@@ -84,7 +84,7 @@ func questionEvents(d *v1alpha1.Delegation) []event {
 		if q.Repeated { // if the agent was merely slow, its next question reuses this number
 			e.key += "-repeated"
 		}
-		if q.NumberUncertain { // a question from before a restore may have had this number
+		if q.Internal.NumberUncertain { // a question from before a restore may have had this number
 			e.key += fmt.Sprintf("-at-%d", q.Time.Unix())
 		}
 		if open != nil && open.Number == q.Number {

@@ -87,7 +87,7 @@ func TestQuestionThatReplacesARepeatedOneIsSent(t *testing.T) {
 func TestQuestionWithAnUncertainNumberIsSentAfterARestore(t *testing.T) {
 	before := &v1alpha1.Delegation{Status: asking("one")}
 	after := &v1alpha1.Delegation{Status: asking("two")}
-	after.Status.Questions[0].NumberUncertain = true
+	after.Status.Questions[0].Internal.NumberUncertain = true
 
 	if key := allEvents(after)[0].key; key == allEvents(before)[0].key {
 		t.Errorf("both questions have the key %s, so the second counts as sent", key)

@@ -79,7 +79,7 @@ func finishedReplyEvents(d *v1alpha1.Delegation) []event {
 		author:  d.Spec.Author,
 		content: messagePreview(d),
 		digest:  target.Digest,
-		number:  d.Status.Delivery.RepliesTo.Number,
+		number:  d.Status.Delivery.Internal.RepliesTo.Number,
 	}
 	return []event{r.newEvent(title, d.Status.CompletionTime.Time)}
 }

@@ -114,7 +114,7 @@ func TestNoNotificationHasAWordOfAConfidentialResult(t *testing.T) {
 	// A reply has the default store, and its failure quotes the question of its job.
 	refused := leakyStatuses()["failed"]
 	refused.Phase = v1alpha1.PhaseRejected
-	refused.Delivery.RepliesTo = v1alpha1.QuestionPosition{Number: 2, TaskID: "t-1"}
+	refused.Delivery.Internal.RepliesTo = v1alpha1.QuestionPosition{Number: 2, TaskID: "t-1"}
 	for name, job := range map[string]string{"refused": "asks", "orphan": "gone"} {
 		s.Create(s.ReplyTo(name, job, harness.AnyDigest, "yes").Build())
 		setStatus(t, s, name, refused)

@@ -121,7 +121,7 @@ func (r *Reconciler) enqueueIfReady(d *v1alpha1.Delegation) {
 		return
 	}
 
-	switch d.Status.Delivery.WaitsFor {
+	switch d.Status.Delivery.Internal.WaitsFor {
 	case v1alpha1.WaitsForAdmission:
 		r.Budgets.Admission.Enqueue(admission.JobOf(d))
 	case "", v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForResumption:

@@ -321,7 +321,7 @@ func TestSummaryOfAnUnreachableCard(t *testing.T) {
 
 			d.discoverAfter(0)
 
-			if got := d.agent.Status.ProblemSummary; got != test.want {
+			if got := d.agent.Status.Internal.ProblemSummary; got != test.want {
 				t.Errorf("the summary is %q, want %q", got, test.want)
 			}
 		})

@@ -119,7 +119,7 @@ func (r *Reconciler) discover(
 
 	switch {
 	case result.problem == nil:
-		status.ProblemSummary = ""
+		status.Internal.ProblemSummary = ""
 		r.conditionWriter(status).Set(v1alpha1.ConditionConfigured, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
 			"configured for "+status.Endpoint.URL+result.warning)
 	case agent.DeletionTimestamp != nil:
@@ -127,7 +127,7 @@ func (r *Reconciler) discover(
 		status = agent.Status.DeepCopy()
 		status.ObservedGeneration = agent.Generation
 	default:
-		status.ProblemSummary = result.problem.Summary
+		status.Internal.ProblemSummary = result.problem.Summary
 		r.conditionWriter(status).ReportNotConfigured(result.problem.Reason, result.problem.Message+result.warning)
 	}
 

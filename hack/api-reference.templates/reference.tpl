@@ -28,7 +28,7 @@ A field is optional unless it is marked as required. A *duration* is a string su
 {{- $_ := set $seen $type.Name true }}
 {{- $fields := list }}
 {{- range $type.Fields }}
-{{- if not (contains "This field is internal" .Doc) }}{{ $fields = append $fields . }}{{ end }}
+{{- if not (contains "may change in any release" .Doc) }}{{ $fields = append $fields . }}{{ end }}
 {{- end }}
 {{ if $type.GVK }}##{{ else }}###{{ end }} {{ $type.Name }}
 

@@ -117,7 +117,7 @@ func (p *Pool) connectTo(ctx context.Context, ra *v1alpha1.RemoteAgent, d *v1alp
 
 		agent.Problem = &record.Report{
 			Reason:  v1alpha1.ConditionReason(ra.Status.Conditions, v1alpha1.ConditionConfigured),
-			Summary: cmp.Or(ra.Status.ProblemSummary, notReadySummary),
+			Summary: cmp.Or(ra.Status.Internal.ProblemSummary, notReadySummary),
 			Message: fmt.Sprintf("%s (reported by RemoteAgent %q)", configured.Message, ra.Name),
 		}
 		return agent, nil

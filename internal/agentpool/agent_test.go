@@ -95,7 +95,7 @@ func TestProblemBeginsWithTheCauseThatTheRemoteAgentReports(t *testing.T) {
 		Reason:  string(v1alpha1.ReasonCardUntrusted),
 		Message: "the agent card is not signed",
 	})
-	ra.Status.ProblemSummary = "untrusted card"
+	ra.Status.Internal.ProblemSummary = "untrusted card"
 
 	agent, err := New(Config{}).connectTo(t.Context(), ra, &v1alpha1.Delegation{})
 	if err != nil {

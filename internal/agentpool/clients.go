@@ -49,7 +49,7 @@ func (a *Agent) attachClient(ctx context.Context, ra *v1alpha1.RemoteAgent, dele
 
 	card := cardOf(ra)
 	version := fmt.Sprintln(a.Endpoint, ra.Generation, a.Credentials, a.Deduplicates, a.Version,
-		card.ActiveExtensions, card.SingleTextPart)
+		card.Internal.ActiveExtensions, card.Internal.SingleTextPart)
 	if current := a.state.currentClient(); current != nil && current.version == version {
 		a.use(current)
 		return nil
@@ -86,8 +86,8 @@ func (a *Agent) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent) (*agent
 		Deduplicates:   a.Deduplicates,
 		Blocking:       !*ra.EffectiveDelivery().ReturnImmediately,
 		SessionHeader:  string(ra.Spec.SessionHeader),
-		Extensions:     cardOf(ra).ActiveExtensions,
-		SingleTextPart: cardOf(ra).SingleTextPart,
+		Extensions:     cardOf(ra).Internal.ActiveExtensions,
+		SingleTextPart: cardOf(ra).Internal.SingleTextPart,
 		Now:            a.pool.Clock.Now,
 	})
 	if err != nil {

@@ -49,7 +49,7 @@ func (p *plugin) connectToAgent(
 		Authorize:     creds.Authorize,
 		Renew:         creds.Renew,
 		Secrets:       creds.Secrets,
-		Extensions:    ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).ActiveExtensions,
+		Extensions:    ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).Internal.ActiveExtensions,
 		Header:        creds.Header,
 		Blocking:      !*ra.EffectiveDelivery().ReturnImmediately,
 		SessionHeader: string(ra.Spec.SessionHeader),

@@ -98,7 +98,7 @@ func describedKinds() []describedKind {
 	return []describedKind{
 		{&v1alpha1.Delegation{}, []string{"delegation", "dlg"}},
 		{&v1alpha1.DelegationSchedule{}, []string{"schedule", "delegationschedule", "dls"}},
-		{&v1alpha1.RemoteAgent{}, []string{"agent", "remoteagent", "ra"}},
+		{&v1alpha1.RemoteAgent{}, []string{"agent", "remoteagent"}},
 		{&v1alpha1.DelegationReceipt{}, []string{"receipt", "delegationreceipt"}},
 	}
 }

@@ -43,7 +43,7 @@ func (dec *decision) attemptEnd() time.Time {
 
 // errorResponseTime returns when the latest attempt got an error response, or zero if the status records none.
 func (dec *decision) errorResponseTime() time.Time {
-	responded := dec.status.Delivery.LastError.ResponseTime
+	responded := dec.status.Delivery.LastError.Internal.ResponseTime
 	if responded == nil || !dec.isAttemptInStatus() {
 		return time.Time{}
 	}

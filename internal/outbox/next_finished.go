@@ -132,8 +132,7 @@ func (dec *decision) planResultsExpiry() Step {
 
 	for _, artifact := range status.AllArtifacts() {
 		if artifact.Expired {
-			artifact.ConfigMapRef = nil
-			artifact.Chunks = nil
+			artifact.ConfigMapRefs = nil
 		} else {
 			artifact.Expired = artifact.Text != "" || artifact.HasConfigMaps()
 		}

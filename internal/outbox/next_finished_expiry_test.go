@@ -44,9 +44,9 @@ func TestResultsAreMarkedBeforeTheirConfigMapsAreForgotten(t *testing.T) {
 
 	// The second write forgets their ConfigMaps.
 	want.StoredBytes = 0
-	large.ConfigMapRef = nil
-	copied.ConfigMapRef = nil
-	split.Chunks = nil
+	large.ConfigMapRefs = nil
+	copied.ConfigMapRefs = nil
+	split.ConfigMapRefs = nil
 
 	writeExpiry(w)
 
@@ -147,9 +147,9 @@ func completeWithExpiringResults(w *world, elapsed time.Duration) {
 
 	key := v1alpha1.KeyReference{Name: "d-artifacts", Key: "large"}
 	split := v1alpha1.ArtifactStatus{
-		Name:   "split",
-		Size:   300,
-		Chunks: []v1alpha1.ArtifactChunk{{ConfigMapRef: v1alpha1.KeyReference{Name: "d-question-1"}, Size: 300}},
+		Name:          "split",
+		Size:          300,
+		ConfigMapRefs: []v1alpha1.KeyReference{{Name: "d-question-1"}, {Name: "d-question-1-2"}},
 	}
 
 	status := &w.Delegation.Status
@@ -157,8 +157,8 @@ func completeWithExpiringResults(w *world, elapsed time.Duration) {
 	status.StateMessage = "done"
 	status.Artifacts = []v1alpha1.ArtifactStatus{
 		{Name: "small", Size: 4, Digest: "sha256:s", Text: "done"},
-		{Name: "large", Size: 5000, Digest: "sha256:l", ConfigMapRef: &key},
-		{Name: "copy", Size: 5000, Digest: "sha256:l", ConfigMapRef: &key},
+		{Name: "large", Size: 5000, Digest: "sha256:l", ConfigMapRefs: []v1alpha1.KeyReference{key}},
+		{Name: "copy", Size: 5000, Digest: "sha256:l", ConfigMapRefs: []v1alpha1.KeyReference{key}},
 		{Name: "link", URL: "https://example.com"},
 		{Name: "never-stored", Size: 1 << 30, Truncated: true},
 	}

@@ -51,7 +51,7 @@ func (dec replyDecision) isResponsePendingElsewhere(polled *wire.Task) bool {
 
 	question := dec.targetQuestion()
 	asksNextQuestion := question != nil && polled.State.Interrupted() &&
-		knownToDiffer(fingerprintQuestion(polled).Message, question.Fingerprint.Message)
+		knownToDiffer(fingerprintQuestion(polled).Message, question.Internal.Fingerprint.Message)
 	return len(polled.Artifacts) == 0 && !asksNextQuestion
 }
 
@@ -246,7 +246,7 @@ func (dec replyDecision) markReplied(job *v1alpha1.Delegation, question *v1alpha
 	jobDec := dec.decisionForJob(job)
 	if jobDec.isPausedByQuestion() && question == job.Status.OpenQuestion() {
 		jobDec.Related.ClaimingReply = dec.record.Summarize()
-		job.Status.Delivery.ResumeTime = jobDec.resumeTimeAfterQuestion()
+		job.Status.Delivery.Internal.ResumeTime = jobDec.resumeTimeAfterQuestion()
 	}
 
 	question.Reply.Time = stampTime(dec.Now)

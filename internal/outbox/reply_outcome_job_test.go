@@ -82,7 +82,7 @@ func TestResponseToAReplyIsWrittenToTheJob(t *testing.T) {
 			assert.Equal(t, "the reply's reason", reply.Reason(), v1alpha1.ReasonCompleted)
 			assert.Equal(t, "the reply's task", reply.TaskID, defaultTaskID)
 			assert.Equal(t, "the reply's state", reply.State, test.response.State)
-			assert.Same(t, "repliesTo", reply.Delivery.RepliesTo, v1alpha1.QuestionPosition{Number: 1, TaskID: defaultTaskID})
+			assert.Same(t, "repliesTo", reply.Delivery.Internal.RepliesTo, v1alpha1.QuestionPosition{Number: 1, TaskID: defaultTaskID})
 			assert.Equal(t, "the number of the reply's questions", len(reply.Questions), 0)
 			assert.Equal(t, "the result that the reply stores", replyWrite.ResultToStore, nil)
 		})

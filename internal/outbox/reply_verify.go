@@ -57,18 +57,18 @@ func (dec replyDecision) asksQuestion(task *wire.Task) bool {
 
 	job := dec.Related.Job
 	question := *job.OpenQuestion()
-	if task.HasMessageAfter(question.Fingerprint.LastUserMessageID, dec.envelope.MessageID) {
+	if task.HasMessageAfter(question.Internal.Fingerprint.LastUserMessageID, dec.envelope.MessageID) {
 		return false
 	}
 
 	observed := fingerprintQuestion(task)
-	movedOn := knownToDiffer(observed.MessageID, question.Fingerprint.MessageID) || task.State != job.State
+	movedOn := knownToDiffer(observed.MessageID, question.Internal.Fingerprint.MessageID) || task.State != job.State
 	if question.Repeated && movedOn {
 		// The agent wasn't repeating the question after all. It was only slow.
 		return false
 	}
 
-	question.Fingerprint = mergeFingerprints(observed, question.Fingerprint)
+	question.Internal.Fingerprint = mergeFingerprints(observed, question.Internal.Fingerprint)
 	return digestQuestion(task.ID, &question) == dec.spec.Continues.Digest
 }
 

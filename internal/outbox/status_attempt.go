@@ -24,8 +24,8 @@ func (dec *decision) applyAttempt(draft *statusDraft) {
 		draft.Attempts = dec.attempt.Number
 
 		// The end of an earlier attempt doesn't end this one.
-		draft.Delivery.LastError.ResponseTime = nil
-		draft.Delivery.LastError.EndTime = nil
+		draft.Delivery.LastError.Internal.ResponseTime = nil
+		draft.Delivery.LastError.Internal.EndTime = nil
 	}
 
 	draft.Delivery.FirstAttemptTime = stampTime(dec.attempt.First)

@@ -307,7 +307,7 @@ func TestStatusKeepsTheLatestQuestions(t *testing.T) {
 func TestAQuestionHasAPosition(t *testing.T) {
 	numberIsUncertain := func(want bool) func(*testing.T, observed) {
 		return func(t *testing.T, got observed) {
-			assert.Same(t, "numberUncertain", got.Status.LatestQuestion().NumberUncertain, want)
+			assert.Same(t, "numberUncertain", got.Status.LatestQuestion().Internal.NumberUncertain, want)
 		}
 	}
 

@@ -72,7 +72,7 @@ func (dec jobDecision) needsSendResponse() bool {
 	// The response may be older than the last poll, so it can only supply the missing text of the first question.
 	open := dec.status.OpenQuestion()
 	firstIsUnclaimed := open != nil && open.Number == 1 && open.Reply == nil
-	return firstIsUnclaimed && open.Fingerprint.Message == ""
+	return firstIsUnclaimed && open.Internal.Fingerprint.Message == ""
 }
 
 // isTaskUpdate reports whether a response has a change that the status doesn't reflect yet, as opposed to being stale
@@ -137,7 +137,7 @@ func (dec jobDecision) keepsAskingNewQuestion(result *CallResult) bool {
 	// A question that is already in the status may come from a lagging replica of the agent.
 	observed := fingerprintQuestion(result.Task)
 	askedBefore := slices.ContainsFunc(dec.status.Questions, func(q v1alpha1.Question) bool {
-		return !textsDiffer(q.Fingerprint, observed)
+		return !textsDiffer(q.Internal.Fingerprint, observed)
 	})
 
 	return !askedBefore && isUnchangedFor(result, oldQuestionAfter)
@@ -177,7 +177,7 @@ func (dec jobDecision) setTask(draft *statusDraft, result *CallResult, sentID st
 	draft.StateMessage = dec.stateMessage(task)
 
 	if dec.isPausedByQuestion() && !hasEndOrQuestion(task) {
-		draft.Delivery.ResumeTime = dec.resumeTimeAfterQuestion()
+		draft.Delivery.Internal.ResumeTime = dec.resumeTimeAfterQuestion()
 	}
 
 	if !task.State.Terminal() {

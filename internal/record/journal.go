@@ -174,7 +174,7 @@ type End struct {
 	Summary string `json:"summary,omitempty"`
 	// Message is the message of the Ready condition.
 	Message string `json:"message,omitempty"`
-	// WaitsFor is status.delivery.waitsFor.
+	// WaitsFor is status.delivery.internal.waitsFor.
 	WaitsFor v1alpha1.WaitsFor `json:"waitsFor,omitempty"`
 	// Delivery is status.delivery.state.
 	Delivery v1alpha1.DeliveryState `json:"delivery,omitempty"`

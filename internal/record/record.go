@@ -316,7 +316,7 @@ func (r *Record) FirstAttemptTime() time.Time {
 
 // DeliveryDeadline returns when spec.deliveryDeadline passes, or the zero time if it is unset or paused.
 func (r *Record) DeliveryDeadline() time.Time {
-	paused := r.Status.Delivery.DeadlinePaused && r.IsUnsent()
+	paused := r.Status.Delivery.Internal.DeadlinePaused && r.IsUnsent()
 	if paused || r.Spec.DeliveryDeadline.Duration <= 0 {
 		return time.Time{}
 	}
@@ -326,12 +326,12 @@ func (r *Record) DeliveryDeadline() time.Time {
 // DeliveryStart returns the time at which delivery of the latest message began: at the creation, at the start of the
 // latest retry, or at the end of a wait that paused the deadline.
 func (r *Record) DeliveryStart() time.Time {
-	if r.Status.Delivery.DeadlinePaused && !r.IsUnsent() {
+	if r.Status.Delivery.Internal.DeadlinePaused && !r.IsUnsent() {
 		// The attempt has ended the wait, but the status doesn't reflect it yet.
 		return r.Attempt.Started
 	}
-	if r.Status.Delivery.ResumeTime != nil {
-		return r.Status.Delivery.ResumeTime.Time
+	if r.Status.Delivery.Internal.ResumeTime != nil {
+		return r.Status.Delivery.Internal.ResumeTime.Time
 	}
 
 	start := cmp.Or(r.Retry.Started, r.CreationTimestamp.Time)

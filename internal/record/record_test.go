@@ -193,7 +193,7 @@ func TestDeliveryDeadline(t *testing.T) {
 			want:  start.Add(59 * time.Minute),
 		},
 		"doesn't apply if it is unset":     {given: func(r *Record) { r.Spec.DeliveryDeadline.Duration = 0 }},
-		"doesn't apply while it is paused": {given: func(r *Record) { r.Status.Delivery.DeadlinePaused = true }},
+		"doesn't apply while it is paused": {given: func(r *Record) { r.Status.Delivery.Internal.DeadlinePaused = true }},
 	}
 
 	for name, tc := range cases {

@@ -109,5 +109,5 @@ func (r *Record) IsResendWantedAfter(attempt int32) bool {
 // records its number, because lastError may belong to an earlier attempt after a crash.
 func (r *Record) IsRefusedResend(attempt int32) bool {
 	delivery := &r.Status.Delivery
-	return delivery.Resolution != nil && attempt > r.Retry.EarlierAttempts && delivery.RefusedResend == attempt
+	return delivery.Resolution != nil && attempt > r.Retry.EarlierAttempts && delivery.Internal.RefusedResend == attempt
 }

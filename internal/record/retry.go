@@ -28,7 +28,7 @@ func IsRetryPending(d *v1alpha1.Delegation) bool {
 // NeedsForce reports whether a failed job may have a task that is still running or has completed.
 func NeedsForce(d *v1alpha1.Delegation) bool {
 	status := &d.Status
-	if status.Delivery.WaitsFor == v1alpha1.WaitsForForce {
+	if status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForForce {
 		return true
 	}
 

@@ -129,7 +129,7 @@ func Summarize(d *v1alpha1.Delegation) *Summary {
 func (r *Record) Summarize() *Summary {
 	d := r.Delegation
 	status := &d.Status
-	messageIDTaken := status.Phase == v1alpha1.PhaseRejected && status.Delivery.WaitsFor == v1alpha1.WaitsForForce
+	messageIDTaken := status.Phase == v1alpha1.PhaseRejected && status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForForce
 
 	summary := &Summary{
 		Namespace:       d.Namespace,

@@ -79,7 +79,7 @@ func ReferencedNames(d *v1alpha1.Delegation) []string {
 // SharedContexts returns the normalized IDs of the contexts in which another job's open question would hold d back.
 func SharedContexts(d *v1alpha1.Delegation) []string {
 	joinsContext := d.Spec.ContextID != "" || len(d.Spec.Refines) > 0
-	waitsForContext := d.Status.Delivery.WaitsFor == v1alpha1.WaitsForContext
+	waitsForContext := d.Status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForContext
 	if !joinsContext && !waitsForContext {
 		return nil
 	}

@@ -90,7 +90,7 @@ func (p *planner) blockingRuns(cron cronSchedule) []*record.Summary {
 // nextDueAfter returns the first scheduled time after a run's creation for which no run has started.
 func (p *planner) nextDueAfter(cron cronSchedule, run *record.Summary) time.Time {
 	since := maxTime(p.Status.LastScheduleTime, run.Created)
-	since = maxTime(p.Status.LastEditTime, since.Time)
+	since = maxTime(p.Status.Internal.LastEditTime, since.Time)
 	return cron.next(since.Time)
 }
 

@@ -214,15 +214,15 @@ func (p *planner) classifyRun(run *record.Summary) {
 	}
 }
 
-// observeEdit sets status.lastEditTime if the cron expression or the time zone has changed. The new times apply only
+// observeEdit sets status.internal.lastEditTime if the cron expression or the time zone has changed. The new times apply only
 // from then on. Otherwise, moving a daily run to a time that has already passed would run it twice that day.
 func (p *planner) observeEdit() {
 	current := p.spec.Schedule + " " + ptr.Deref(p.spec.TimeZone, defaultTimeZone)
-	if observed := p.Status.ObservedSchedule; observed != "" && observed != current {
-		p.Status.LastEditTime = &metav1.Time{Time: p.Now.Truncate(time.Second)}
+	if observed := p.Status.Internal.ObservedSchedule; observed != "" && observed != current {
+		p.Status.Internal.LastEditTime = &metav1.Time{Time: p.Now.Truncate(time.Second)}
 	}
 
-	p.Status.ObservedSchedule = current
+	p.Status.Internal.ObservedSchedule = current
 }
 
 // planNextRun sets the next schedule time, and plans the run that is currently due, if any.
@@ -290,7 +290,7 @@ func (p *planner) watermark() (latest time.Time, origin string) {
 			origin = description
 		}
 	}
-	advance(p.Status.LastEditTime, "the schedule was edited at")
+	advance(p.Status.Internal.LastEditTime, "the schedule was edited at")
 	advance(p.Status.LastMissedTime, "the last missed run was due at")
 	advance(p.Status.LastScheduleTime, "the last run was due at")
 

@@ -507,7 +507,7 @@ func TestEditOfTheTimesCountsFromTheEdit(t *testing.T) {
 
 			plan := b.decide(tc.wantNext)
 			checkCreatesRun(t, plan)
-			if got := formatMinute(plan.Status.LastEditTime); got != edited {
+			if got := formatMinute(plan.Status.Internal.LastEditTime); got != edited {
 				t.Errorf("lastEditTime is %s, want %s", got, edited)
 			}
 		})
@@ -559,7 +559,7 @@ func TestRunThatWasCreatedInAdvanceCountsAsMissed(t *testing.T) {
 func TestRunWhoseMessageIDWasTakenIsReportedOnce(t *testing.T) {
 	b := hourly(t).policy(forbid)
 	run := b.run(sevenAM, v1alpha1.PhaseRejected)
-	run.Status.Delivery.WaitsFor = v1alpha1.WaitsForForce
+	run.Status.Delivery.Internal.WaitsFor = v1alpha1.WaitsForForce
 
 	first := b.decide("2026-03-02T07:01Z", run)
 	b.s.Status = first.Status

@@ -56,7 +56,7 @@ func timeline(members []*v1alpha1.Delegation, waitingByName map[string]*v1alpha1
 		turns[len(turns)-1].Waiting = waitingByName[d.Name] != nil
 
 		// After a retry, the job no longer lists the questions of its earlier task.
-		task := d.Status.Delivery.RepliesTo.TaskID
+		task := d.Status.Delivery.Internal.RepliesTo.TaskID
 		repliesToEarlierTask := task != "" && jobStart < len(all) && task != all[jobStart].Status.TaskID
 		if repliesToEarlierTask {
 			setOrder(turns, beforeQuestions)
@@ -97,7 +97,7 @@ func turnsOf(d *v1alpha1.Delegation) []turn {
 	}
 
 	if isReply {
-		setOrder(turns, cmp.Or(d.Status.Delivery.RepliesTo.Number, afterOutcome))
+		setOrder(turns, cmp.Or(d.Status.Delivery.Internal.RepliesTo.Number, afterOutcome))
 	}
 	return turns
 }

@@ -165,7 +165,7 @@ func outageReleasesNoTask(status int) func(*world) {
 		time.Sleep(9 * time.Minute) // well beyond errorsNeedUserAfter, and still within the outage
 
 		next := w.get(books, "next")
-		isQueued := next.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
+		isQueued := next.Status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForAdmission
 		w.expect(isQueued, "the next job is %s; want it to wait for admission", describe(next))
 	}
 }

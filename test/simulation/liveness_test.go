@@ -459,7 +459,7 @@ func countsAgainstLimit(d *v1alpha1.Delegation) bool {
 }
 
 func isHeldByBreaker(d *v1alpha1.Delegation) bool {
-	return d.Status.Reason() == v1alpha1.ReasonAgentFailing && d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAdmission
+	return d.Status.Reason() == v1alpha1.ReasonAgentFailing && d.Status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForAdmission
 }
 
 // needsAttention reports whether a job is stalled by a problem of its own, rather than of its agent.

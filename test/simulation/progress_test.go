@@ -83,7 +83,7 @@ func mayBlockOthers(d *v1alpha1.Delegation, at time.Time) bool {
 	if d.Status.Phase != v1alpha1.PhaseSending {
 		return d.Status.Phase == v1alpha1.PhaseWorking
 	}
-	if d.Status.Delivery.WaitsFor != v1alpha1.WaitsForResponse {
+	if d.Status.Delivery.Internal.WaitsFor != v1alpha1.WaitsForResponse {
 		return true
 	}
 

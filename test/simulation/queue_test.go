@@ -155,7 +155,7 @@ var queueScenarios = map[string]func(*world){
 		time.Sleep(time.Minute) // half of the outage
 
 		last := w.get(books, "pay-05").Status
-		w.expect(last.Delivery.WaitsFor == v1alpha1.WaitsForAdmission, "pay-05 has left the queue: %s", last.Message())
+		w.expect(last.Delivery.Internal.WaitsFor == v1alpha1.WaitsForAdmission, "pay-05 has left the queue: %s", last.Message())
 	},
 	"jobs start in order when their agent is resumed": func(w *world) {
 		a := w.setUp(traits{holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})

@@ -13,8 +13,6 @@ spec:
     kind: RemoteAgent
     listKind: RemoteAgentList
     plural: remoteagents
-    shortNames:
-    - ra
     singular: remoteagent
   scope: Namespaced
   versions:
@@ -963,15 +961,6 @@ spec:
               card:
                 description: card summarizes the agent's card.
                 properties:
-                  activeExtensions:
-                    description: activeExtensions are URIs of the card's extensions
-                      for structured questions. The operator activates them.
-                    items:
-                      maxLength: 2048
-                      type: string
-                    maxItems: 64
-                    type: array
-                    x-kubernetes-list-type: atomic
                   interfaces:
                     description: interfaces are the endpoints that the card offers,
                       in its order.
@@ -999,6 +988,25 @@ spec:
                     maxItems: 64
                     type: array
                     x-kubernetes-list-type: atomic
+                  internal:
+                    description: internal is the operator's own state. It isn't part
+                      of the stable API, and may change in any release.
+                    properties:
+                      activeExtensions:
+                        description: activeExtensions are URIs of the card's extensions
+                          for structured questions. The operator activates them.
+                        items:
+                          maxLength: 2048
+                          type: string
+                        maxItems: 64
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      singleTextPart:
+                        description: |-
+                          singleTextPart is true if the card is that of LangGraph's Agent Server, which keeps only the last text part of a
+                          message. The operator then joins the texts.
+                        type: boolean
+                    type: object
                   name:
                     description: name is the name of the agent.
                     maxLength: 1024
@@ -1040,11 +1048,6 @@ spec:
                     - algorithm
                     - thumbprint
                     type: object
-                  singleTextPart:
-                    description: |-
-                      singleTextPart is true if the card is that of LangGraph's Agent Server, which keeps only the last text part of a
-                      message. The operator then joins the texts.
-                    type: boolean
                   skills:
                     description: skills are the abilities that the card lists, limited
                       to the first 64 and to 64 KiB.
@@ -1261,6 +1264,16 @@ spec:
                     to 1.x'
                   rule: '!has(self.protocolVersion) || !self.protocolVersion.startsWith(''0'')
                     || !has(self.tenant) || size(self.tenant) == 0'
+              internal:
+                description: internal is the operator's own state. It isn't part of
+                  the stable API, and may change in any release.
+                properties:
+                  problemSummary:
+                    description: problemSummary says in a few words why Configured
+                      is False. It becomes the summary of the jobs that wait.
+                    maxLength: 1024
+                    type: string
+                type: object
               lastContactTime:
                 description: lastContactTime is when the agent last responded to a
                   call. It may be a minute behind.
@@ -1280,13 +1293,7 @@ spec:
                     reason:
                       description: reason names the limitation. New values may be
                         added.
-                      enum:
-                      - ExtensionRequired
-                      - ProtocolMismatch
-                      - NoTaskListing
-                      - NoStreaming
-                      - NoPushNotifications
-                      - RoundedNumbers
+                      maxLength: 64
                       type: string
                   required:
                   - message
@@ -1319,12 +1326,6 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
-              problemSummary:
-                description: |-
-                  problemSummary says in a few words why Configured is False. It becomes the summary of the jobs that wait.
-                  This field is internal to the operator and may change in any release.
-                maxLength: 1024
-                type: string
             type: object
         required:
         - spec

@@ -88,7 +88,7 @@ func MarkStalled(
 		writer.Report(problem.Reason, problem.Message)
 	case *v1alpha1.RemoteAgent:
 		writer.ReportNotConfigured(problem.Reason, problem.Message)
-		obj.Status.ProblemSummary = "invalid RemoteAgent"
+		obj.Status.Internal.ProblemSummary = "invalid RemoteAgent"
 	}
 
 	if equality.Semantic.DeepEqual(original, stalled) {

@@ -22,7 +22,7 @@ import (
 func TestLangGraphGetsAllTextsInOnePart(t *testing.T) {
 	card := mustDecodeCard(t, recording(t, "langgraph-0.16-card"))
 	agent := serveBody(t, http.StatusOK, rpcResult(recording(t, "langgraph-0.16-completed")))
-	client := connect(t, agent, func(c *Config) { c.SingleTextPart = card.Status.SingleTextPart })
+	client := connect(t, agent, func(c *Config) { c.SingleTextPart = card.Status.Internal.SingleTextPart })
 	request := newMessage("")
 	request.Message.Parts = a2a.ContentParts{
 		a2a.NewTextPart("Review this"),

@@ -95,11 +95,11 @@ func (c *Card) addExtension(extension Object) {
 	case v1alpha1.DeduplicationExtensionURI:
 		c.Retention = decodeRetention(extension.Object("params"))
 	case forms.HITLExtension, forms.StructuredInputExtension:
-		if !slices.Contains(c.Status.ActiveExtensions, uri) {
-			c.Status.ActiveExtensions = append(c.Status.ActiveExtensions, uri)
+		if !slices.Contains(c.Status.Internal.ActiveExtensions, uri) {
+			c.Status.Internal.ActiveExtensions = append(c.Status.Internal.ActiveExtensions, uri)
 		}
 	case langGraphExtension:
-		c.Status.SingleTextPart = true
+		c.Status.Internal.SingleTextPart = true
 	default:
 		if uri != "" && extension.Get("required").Bool() {
 			c.Status.RequiredExtensions = append(c.Status.RequiredExtensions, uri)

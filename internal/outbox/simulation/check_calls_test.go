@@ -179,7 +179,7 @@ func (s *sim) checkNotAfter(attempt *sendAttempt, d *v1alpha1.Delegation) {
 // checkDeliveryDeadline checks that no attempt begins after spec.deliveryDeadline, unless a user has asked for a resend.
 func (s *sim) checkDeliveryDeadline(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	status := &attempt.decidedOn.Status
-	if status.Delivery.DeadlinePaused {
+	if status.Delivery.Internal.DeadlinePaused {
 		return // this attempt ends the wait
 	}
 	if slices.Contains(s.facts[attempt.id].resentIDs, attempt.message.id) {

@@ -107,7 +107,7 @@ func (s *sim) isIdle(id int, d *v1alpha1.Delegation) bool {
 
 // deliveryTimeLeft returns the time until the deliveryDeadline.
 func (s *sim) deliveryTimeLeft(d *v1alpha1.Delegation) time.Duration {
-	if d.Status.Delivery.DeadlinePaused {
+	if d.Status.Delivery.Internal.DeadlinePaused {
 		return math.MaxInt64
 	}
 	return record.Read(d).DeliveryStart().Add(d.Spec.DeliveryDeadline.Duration).Sub(s.now())

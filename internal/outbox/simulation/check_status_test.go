@@ -303,7 +303,7 @@ func (s *sim) checkSucceeded(d *v1alpha1.Delegation) {
 
 // checkDeadlinePause checks that only a wait for a user or another job stops a deadline.
 func (s *sim) checkDeadlinePause(old, next *v1alpha1.Delegation) {
-	if old.Status.Delivery.DeadlinePaused || !next.Status.Delivery.DeadlinePaused {
+	if old.Status.Delivery.Internal.DeadlinePaused || !next.Status.Delivery.Internal.DeadlinePaused {
 		return
 	}
 
@@ -317,9 +317,9 @@ func (s *sim) checkDeadlinePause(old, next *v1alpha1.Delegation) {
 
 // checkDeadlineRestart checks that only the end of a wait restarts the deadlines.
 func (s *sim) checkDeadlineRestart(old, next *v1alpha1.Delegation) {
-	resumeTime := next.Status.Delivery.ResumeTime
-	restarts := resumeTime != nil && !resumeTime.Equal(old.Status.Delivery.ResumeTime)
-	hasWaited := old.Status.Delivery.DeadlinePaused || old.Status.OpenQuestion() != nil
+	resumeTime := next.Status.Delivery.Internal.ResumeTime
+	restarts := resumeTime != nil && !resumeTime.Equal(old.Status.Delivery.Internal.ResumeTime)
+	hasWaited := old.Status.Delivery.Internal.DeadlinePaused || old.Status.OpenQuestion() != nil
 
 	if restarts && !hasWaited && !record.Read(old).IsFromBackup() {
 		s.violate(promiseInTime, "the deadlines of %s restart, although it wasn't waiting", next.Name)

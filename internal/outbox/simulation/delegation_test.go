@@ -75,10 +75,10 @@ func reports(d *v1alpha1.Delegation, template text.Template) bool {
 
 // deadlineStart returns when a deadline that first began at some time has last restarted.
 func deadlineStart(began time.Time, status *v1alpha1.DelegationStatus) time.Time {
-	if status.Delivery.ResumeTime == nil {
+	if status.Delivery.Internal.ResumeTime == nil {
 		return began
 	}
-	return latest(began, status.Delivery.ResumeTime.Time)
+	return latest(began, status.Delivery.Internal.ResumeTime.Time)
 }
 
 // withUpdate returns a copy of a Delegation with the status of an update and the artifacts that the agent returned. As in package

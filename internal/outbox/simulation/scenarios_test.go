@@ -146,6 +146,9 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 	if customize != nil {
 		customize(d)
 	}
+	if isReply(d) {
+		d.Spec.ActiveDeadlineSeconds = nil // the API server refuses it there
+	}
 
 	facts := &groundTruth{createdAt: s.elapsed, inputVersion: 1, alwaysRefused: s.chance(5)}
 	if !isReply(d) && s.chance(20+s.plan.failurePercent/2) {

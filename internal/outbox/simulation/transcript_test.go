@@ -84,7 +84,7 @@ func formatStatus(d *v1alpha1.Delegation) string {
 	for i := range status.Questions {
 		text += " " + formatQuestion(&status.Questions[i])
 	}
-	if repliesTo := status.Delivery.RepliesTo; repliesTo.Number > 0 {
+	if repliesTo := status.Delivery.Internal.RepliesTo; repliesTo.Number > 0 {
 		text += fmt.Sprintf(" repliesTo=%s/%d", repliesTo.TaskID, repliesTo.Number)
 	}
 

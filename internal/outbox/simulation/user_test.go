@@ -107,7 +107,7 @@ func (s *sim) planReply(job *v1alpha1.Delegation) {
 
 	question := job.Status.OpenQuestion()
 	read := questionAsRead{Question: question, taskID: job.Status.TaskID, realNumber: int(question.Number)}
-	if question.NumberUncertain || s.factsOf(job).restored {
+	if question.Internal.NumberUncertain || s.factsOf(job).restored {
 		read.realNumber = s.taskOf(job).questionNumber
 	}
 

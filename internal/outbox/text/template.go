@@ -19,7 +19,7 @@ type Template struct {
 	// phase is the phase of the Delegation. It is empty if the phase follows the state of the task.
 	phase v1alpha1.Phase
 
-	// waitsFor, if set, overrides the usual value of status.delivery.waitsFor for the reason.
+	// waitsFor, if set, overrides the usual value of status.delivery.internal.waitsFor for the reason.
 	waitsFor v1alpha1.WaitsFor
 
 	// sticky is true for a text that quotes a recurring error; see record.Report.

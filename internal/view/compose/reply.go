@@ -100,7 +100,7 @@ func ReadQuestion(
 	}
 
 	q := &Question{Delegation: d, Number: stored.Number, Digest: stored.Digest, Repeated: stored.Repeated}
-	q.FromHistory = stored.Fingerprint.History != ""
+	q.FromHistory = stored.Internal.Fingerprint.History != ""
 	q.readParts(ctx, results.NewReader(c, bucket, namespace), stored)
 	q.readRequest(stored)
 	q.readText()

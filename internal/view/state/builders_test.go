@@ -59,7 +59,7 @@ func withQuestions(questions ...v1alpha1.Question) option {
 }
 
 func fromHistory(d *v1alpha1.Delegation) {
-	d.Status.Questions[0].Fingerprint.History = "22"
+	d.Status.Questions[0].Internal.Fingerprint.History = "22"
 }
 
 func canceled(d *v1alpha1.Delegation) {
@@ -71,11 +71,11 @@ func cancellationPending(d *v1alpha1.Delegation) {
 }
 
 func waitingForResponse(d *v1alpha1.Delegation) {
-	d.Status.Delivery.WaitsFor = v1alpha1.WaitsForResponse
+	d.Status.Delivery.Internal.WaitsFor = v1alpha1.WaitsForResponse
 }
 
 func waitingForAgent(d *v1alpha1.Delegation) {
-	d.Status.Delivery.WaitsFor = v1alpha1.WaitsForAgent
+	d.Status.Delivery.Internal.WaitsFor = v1alpha1.WaitsForAgent
 }
 
 func withUnreadResponse(d *v1alpha1.Delegation) {

@@ -76,7 +76,7 @@ func (p Prompt) cancelingStep(d *v1alpha1.Delegation) Step {
 	if delivery.Cancellation == v1alpha1.CancellationRequested {
 		return p.abandonStep(d)
 	}
-	if delivery.WaitsFor == v1alpha1.WaitsForResponse {
+	if delivery.Internal.WaitsFor == v1alpha1.WaitsForResponse {
 		const advice = "If you can't wait for the agent's response, stop waiting. The agent may continue the work"
 		return Step{advice, p.Command("resolve", d) + " --abandon"}
 	}
@@ -84,7 +84,7 @@ func (p Prompt) cancelingStep(d *v1alpha1.Delegation) Step {
 }
 
 func (p Prompt) missingObjectStep(d *v1alpha1.Delegation) Step {
-	if d.Status.Delivery.WaitsFor == v1alpha1.WaitsForAgent {
+	if d.Status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForAgent {
 		return Step{"Check that the agent exists and is ready", p.kubectl("delegation agent list", d.Namespace, "")}
 	}
 	return Step{"Provide what is missing, and then follow the progress", p.Command("watch", d)}

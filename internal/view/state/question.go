@@ -106,7 +106,7 @@ func IsForOtherJob(reply, job *v1alpha1.Delegation) bool {
 		return false
 	}
 
-	taskID := cmp.Or(reply.Status.TaskID, reply.Status.Delivery.RepliesTo.TaskID)
+	taskID := cmp.Or(reply.Status.TaskID, reply.Status.Delivery.Internal.RepliesTo.TaskID)
 	return taskID != "" && !slices.Contains(record.TaskIDs(job), taskID)
 }
 

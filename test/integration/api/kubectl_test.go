@@ -52,7 +52,7 @@ func TestPrinterColumns(t *testing.T) {
 			wantHeader: "NAME AGENT PHASE AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS",
 			wantRow:    "reconcile finance Working * Reading the ledger AtWork t-1 m-71-retry-1 c-09 2",
 		},
-		"get ra": {
+		"get remoteagents": {
 			wantHeader: "NAME READY AGE MESSAGE",
 			wantRow:    "finance",
 		},

@@ -23,6 +23,16 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 
 	checkManifests(t, []row{
 		{name: "accepts a reply to a question", manifest: spec("continues", question("a"))},
+		{
+			name:     "refuses activeDeadlineSeconds on a reply",
+			manifest: delegation(asReply(), set(int64(60), "spec", "activeDeadlineSeconds")),
+			invalid:  "spec.activeDeadlineSeconds",
+		},
+		{
+			name:     "refuses inputTimeout on a reply",
+			manifest: delegation(asReply(), set("1h", "spec", "inputTimeout")),
+			invalid:  "spec.inputTimeout",
+		},
 		{name: "refuses an empty author", manifest: spec("author", ""), invalid: "spec.author"},
 		{
 			name:     "refuses continues without a name",

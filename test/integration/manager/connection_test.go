@@ -82,7 +82,7 @@ func TestRemoteAgentShowsHowCallsFare(t *testing.T) {
 
 	t.Run("successful polls don't rewrite lastContactTime", func(t *testing.T) {
 		lastContactTime := func() string {
-			return shared.In(t).Kubectl("get", "ra", harness.AgentName, "-o", "jsonpath={.status.lastContactTime}")
+			return shared.In(t).Kubectl("get", "remoteagent", harness.AgentName, "-o", "jsonpath={.status.lastContactTime}")
 		}
 		first := lastContactTime()
 

@@ -59,7 +59,7 @@ func TestAgentAddNeverChangesARemoteAgent(t *testing.T) {
 
 			expectOutput(t, s, "agent add "+ra.Name+" "+tc.args, exitError, "exists with another URL or other credentials", "agent set")
 
-			assert.Equal(t, "generation", s.Kubectl("get", "ra", ra.Name, "-o", "jsonpath={.metadata.generation}"), "1")
+			assert.Equal(t, "generation", s.Kubectl("get", "remoteagent", ra.Name, "-o", "jsonpath={.metadata.generation}"), "1")
 		})
 	}
 }
@@ -233,7 +233,7 @@ func TestAgentDescribeNeedsOnlyTheStatus(t *testing.T) {
 		s := s.In(t)
 
 		expectOutput(t, s, "agent describe down", exitSuccess, "Status: Unreachable", "connection refused", "look the task up")
-		assert.Contains(t, "the output", collapseSpaces(s.Kubectl("get", "ra", "down")), "down False", "connection refused")
+		assert.Contains(t, "the output", collapseSpaces(s.Kubectl("get", "remoteagent", "down")), "down False", "connection refused")
 	})
 
 	t.Run("an outage needs no user", func(t *testing.T) {
@@ -248,7 +248,7 @@ func TestAgentDescribeNeedsOnlyTheStatus(t *testing.T) {
 
 	t.Run("the card's example is quoted for the shell", func(t *testing.T) {
 		s := s.In(t)
-		s.Kubectl("patch", "ra", "finance", "--subresource=status", "--type=merge", "-p",
+		s.Kubectl("patch", "remoteagent", "finance", "--subresource=status", "--type=merge", "-p",
 			`{"status":{"card":{"skills":[{"id":"a","examples":["it's $(false)'; false"]}]}}}`)
 
 		ran := expectOutput(t, s, "agent describe finance", exitSuccess)

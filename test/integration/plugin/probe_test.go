@@ -241,7 +241,7 @@ func TestProbeRecordsOnlyWhatItSaw(t *testing.T) {
 			ran := s.Plugin("", args...)
 
 			expectReport(t, ran, tc.wantReport...)
-			contract := s.Kubectl("get", "ra", agentName, "-o",
+			contract := s.Kubectl("get", "remoteagent", agentName, "-o",
 				"jsonpath={.spec.contract.deduplication.mode}/{.spec.contract.taskLookup.mode}/{.spec.contract.contextId}")
 			assert.Equal(t, "contract", contract, tc.wantContract)
 
@@ -327,7 +327,7 @@ func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
 		requireExitCode(t, ran, exitSuccess)
 		assert.Contains(t, "stderr", ran.Stderr, "It sends one message twice", "After a lost response")
 		assert.Omits(t, "stdout", ran.Stdout, "After a lost response")
-		s.Kubectl("patch", "ra", "finance", "--type=merge", "--patch-file", writeInput(t, "patch.yaml", ran.Stdout), "--dry-run=server")
+		s.Kubectl("patch", "remoteagent", "finance", "--type=merge", "--patch-file", writeInput(t, "patch.yaml", ran.Stdout), "--dry-run=server")
 		assert.Equal(t, "deduplication", recordedDeduplication(s), "")
 	})
 
@@ -339,7 +339,7 @@ func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
 
 		expectOutput(t, s, "agent set finance --deduplicates-for 1d", exitSuccess, "configured")
 
-		contract := s.Kubectl("get", "ra", "finance",
+		contract := s.Kubectl("get", "remoteagent", "finance",
 			"-o", "jsonpath={.spec.contract.deduplication.mode} {.spec.contract.deduplication.retention} "+
 				"{.spec.contract.taskLookup.consistencyDelay}")
 		assert.Equal(t, "contract", contract, "MessageID 24h0m0s 1m0s")
@@ -421,7 +421,7 @@ func TestProbeUsesTheEndpointInTheStatus(t *testing.T) {
 	ran := expectOutput(t, s, probe, exitSuccess)
 	assert.Contains(t, "stderr", ran.Stderr, agent.URL)
 
-	s.Kubectl("patch", "ra", ra.Name, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1"}}`)
+	s.Kubectl("patch", "remoteagent", ra.Name, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1"}}`)
 	expectRefusal() // the status is that of an earlier spec
 
 	assert.Equal(t, "messages at the status's endpoint", len(agent.Ledger()), 1)
@@ -433,7 +433,7 @@ func TestProbeRecordsNothingIfTheAgentMovesMeanwhile(t *testing.T) {
 	s := cluster.Space(t)
 	s.StartManager()
 	moves := func(call *a2asrv.ExecutorContext) a2a.Event {
-		s.Kubectl("patch", "ra", harness.AgentName, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1/card.json"}}`)
+		s.Kubectl("patch", "remoteagent", harness.AgentName, "--type=merge", `-p={"spec":{"cardURL":"http://127.0.0.1:1/card.json"}}`)
 		return harness.AnswerCompletedTask(call)
 	}
 	createConfiguredAgent(s, s.RemoteAgent(harness.StartInstantAgent(t, moves)).Build())
@@ -476,7 +476,7 @@ func expectReport(t *testing.T, ran harness.Ran, texts ...string) {
 }
 
 func recordedDeduplication(s *harness.Space) string {
-	return s.Kubectl("get", "ra", harness.AgentName, "-o", "jsonpath={.spec.contract.deduplication}")
+	return s.Kubectl("get", "remoteagent", harness.AgentName, "-o", "jsonpath={.spec.contract.deduplication}")
 }
 
 // probedTasks checks that each message has a UUID and arrived twice with the same body. It returns the ids of the tasks.

@@ -31,7 +31,7 @@ func TestTroubleshootingCommandsWork(t *testing.T) {
 			job := fmt.Sprint("job-", n)
 			createWithStatus(t, s, s.Delegation(job).Build(), statusFor(command))
 			placeholders := strings.NewReplacer(
-				"ra NAME", "ra finance",
+				"remoteagent NAME", "remoteagent finance",
 				"NAMESPACE", s.Namespace,
 				"NAME", job,
 				"AGENT", "finance",

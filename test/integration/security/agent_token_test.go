@@ -23,7 +23,7 @@ func TestAgentAddStoresATokenAndGrantsAccessOnlyToIt(t *testing.T) {
 	if strings.Contains(ran.Stdout, "kind: Secret") {
 		t.Errorf("the output has the Secret:\n%s", ran.Stdout)
 	}
-	secret := s.Kubectl("get", "ra", "finance", "-o", "jsonpath={.spec.authentication.bearer.secretRef.name}")
+	secret := s.Kubectl("get", "remoteagent", "finance", "-o", "jsonpath={.spec.authentication.bearer.secretRef.name}")
 	if names := s.Kubectl("get", "roles", "-o", "jsonpath={..resourceNames[*]}"); names != secret {
 		t.Errorf("the manager may read %q, want %q", names, secret)
 	}
@@ -42,7 +42,7 @@ func TestWithoutConsentAnAdministratorGrantsAccess(t *testing.T) {
 	ran := sendToken(t, s, "s3cret", "agent add finance "+agent.URL, 6)
 
 	s.Shell("set -e\n" + strings.Join(regexp.MustCompile(`kubectl create .*`).FindAllString(ran.Stderr, -1), "\n"))
-	s.Kubectl("wait", "ra/finance", "--for=condition=Ready")
+	s.Kubectl("wait", "remoteagent/finance", "--for=condition=Ready")
 }
 
 func TestAgentSetReplacesAWrongToken(t *testing.T) {
@@ -67,7 +67,7 @@ func TestATokenNeverOverwritesAnUnrelatedSecret(t *testing.T) {
 	ran := sendToken(t, s, "s3cret", add, 1)
 
 	assert.Contains(t, "the error", ran.Stderr, "doesn't belong")
-	if agents := s.Kubectl("get", "ra", "-o", "name"); agents != "" {
+	if agents := s.Kubectl("get", "remoteagent", "-o", "name"); agents != "" {
 		t.Errorf("got the RemoteAgents %q; want none", agents)
 	}
 }

@@ -198,7 +198,7 @@ func TestAgentThatTakesNoWorkIsNotShownAsReady(t *testing.T) {
 	s := newScene(t)
 	s.startFinance()
 	s.Create(s.RemoteAgent(harness.StartAgent(t).URL).Named("paused").Build())
-	s.Kubectl("patch", "ra", "paused", "--type=merge", "-p", `{"spec":{"suspend":true}}`)
+	s.Kubectl("patch", "remoteagent", "paused", "--type=merge", "-p", `{"spec":{"suspend":true}}`)
 	agents := s.linkOf("anna")("agents")
 	awaitPage(t, agents, "</svg>Suspended", "</svg>Ready")
 	expectPageText(t, agents, "paused Suspended", "finance Ready", "Skills", "After a lost response the operator")

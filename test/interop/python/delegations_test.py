@@ -30,7 +30,7 @@ def kubectl_as_admin(*args):
 
 
 def config_map_ref(job, artifact):
-    return json.loads(kubectl_as_admin("get", "delegation", job, f"-ojsonpath={{.status.{artifact}.configMapRef}}"))
+    return json.loads(kubectl_as_admin("get", "delegation", job, f"-ojsonpath={{.status.{artifact}.configMapRefs[0]}}"))
 
 
 def replies_to(job):

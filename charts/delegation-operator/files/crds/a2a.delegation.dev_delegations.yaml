@@ -97,6 +97,7 @@ spec:
                   At the deadline, the operator cancels the task. The Delegation is Failed when the agent has canceled the task, or
                   if it still runs a minute later. spec.retry doesn't apply to that failure. The wait for the agent's response
                   counts, but until the agent responds to a job, the task can be canceled only if the agent lists it.
+                  A reply can't have this field.
                 format: int64
                 maximum: 315360000
                 minimum: 1
@@ -264,6 +265,7 @@ spec:
                   inputTimeout limits each wait for a reply or for credentials, counted from the question's time in
                   status.questions. By default a job waits forever. After the timeout, the operator rejects replies and ends the job
                   as it does at activeDeadlineSeconds. A reply that is already being sent postpones the timeout, and may be replayed.
+                  A reply can't have this field.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -752,6 +754,14 @@ spec:
               message: 'a reply belongs to one question and can''t be retried: create
                 a new reply'
               rule: '!has(self.continues) || !has(self.retryRequest)'
+            - fieldPath: .activeDeadlineSeconds
+              message: 'a reply has no task of its own: set activeDeadlineSeconds
+                on the Delegation that asks'
+              rule: '!has(self.continues) || !has(self.activeDeadlineSeconds)'
+            - fieldPath: .inputTimeout
+              message: 'a reply gets no questions: set inputTimeout on the Delegation
+                that asks'
+              rule: '!has(self.continues) || !has(self.inputTimeout)'
             - fieldPath: .attempted
               message: 'attempted means that the message may have been sent, so it
                 requires messageId: remove attempted to send a new message, or add
@@ -775,76 +785,38 @@ spec:
                   If there are more parts than the status can list, the last entry is more.zip, which has the rest.
                 items:
                   description: ArtifactStatus describes one part of the results. Its
-                    content is in text, configMapRef, chunks or location.
+                    content is in text, configMapRefs or location.
                   properties:
                     artifactId:
                       description: artifactId is the agent's id of the artifact. It
                         is absent for a part of a message.
                       maxLength: 1024
                       type: string
-                    chunks:
-                      description: chunks are the pieces, in order, of content that
-                        is too large for one ConfigMap.
+                    configMapRefs:
+                      description: |-
+                        configMapRefs name the ConfigMap keys whose values, joined in order, are the content. Large content has several.
+                        A key is in data for text, or else in binaryData. Parts with the same content share their keys.
                       items:
-                        description: ArtifactChunk is a piece of an artifact's content.
+                        description: KeyReference names one key of a ConfigMap or
+                          Secret in the same namespace.
                         properties:
-                          configMapRef:
-                            description: configMapRef names the ConfigMap and key
-                              that hold the piece. The key is in data for text, or
-                              else in binaryData.
-                            properties:
-                              key:
-                                description: key is the key in that object.
-                                maxLength: 253
-                                minLength: 1
-                                type: string
-                              name:
-                                description: name is the name of the ConfigMap or
-                                  Secret.
-                                maxLength: 253
-                                minLength: 1
-                                type: string
-                            required:
-                            - key
-                            - name
-                            type: object
-                          digest:
-                            description: 'digest is the SHA-256 of the piece, as sha256:
-                              and 64 hexadecimal digits.'
-                            maxLength: 128
+                          key:
+                            description: key is the key in that object.
+                            maxLength: 253
+                            minLength: 1
                             type: string
-                          size:
-                            description: size is the size of the piece in bytes.
-                            format: int64
-                            maximum: 9007199254740991
-                            minimum: 0
-                            type: integer
+                          name:
+                            description: name is the name of the ConfigMap or Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
                         required:
-                        - configMapRef
-                        - digest
-                        - size
+                        - key
+                        - name
                         type: object
                       maxItems: 16
                       type: array
                       x-kubernetes-list-type: atomic
-                    configMapRef:
-                      description: configMapRef names the ConfigMap and key that hold
-                        the content. Parts with the same content share them.
-                      properties:
-                        key:
-                          description: key is the key in that object.
-                          maxLength: 253
-                          minLength: 1
-                          type: string
-                        name:
-                          description: name is the name of the ConfigMap or Secret.
-                          maxLength: 253
-                          minLength: 1
-                          type: string
-                      required:
-                      - key
-                      - name
-                      type: object
                     digest:
                       description: 'digest is the SHA-256 of the content, as sha256:
                         and 64 hexadecimal digits.'
@@ -936,7 +908,7 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  conditions explain the phase. Their reasons are stable, but the wording of their messages may change.
+                  conditions explain the phase. Their messages may change, and so may most reasons of work in progress.
                   Succeeded is True if the agent has reported success with the evidence that spec.expect names, or if a user has
                   marked the job as done. Without spec.expect, it is only the agent's word. The result may be missing, which the
                   reason ResultMissing reports.
@@ -1019,12 +991,6 @@ spec:
                     - Accepted
                     - Refused
                     type: string
-                  deadlinePaused:
-                    description: |-
-                      deadlinePaused is true while spec.deliveryDeadline doesn't run, because the unsent job is suspended or is waiting
-                      for an unfinished job.
-                      This field is internal to the operator and may change in any release.
-                    type: boolean
                   duplicates:
                     description: |-
                       duplicates are extra tasks that the agent created for this message. The operator cancels them.
@@ -1062,6 +1028,55 @@ spec:
                     description: firstAttemptTime is when the first attempt began.
                     format: date-time
                     type: string
+                  internal:
+                    description: internal is the operator's own state. It isn't part
+                      of the stable API, and may change in any release.
+                    properties:
+                      deadlinePaused:
+                        description: |-
+                          deadlinePaused is true while spec.deliveryDeadline doesn't run, because the unsent job is suspended or is waiting
+                          for an unfinished job.
+                        type: boolean
+                      refusedResend:
+                        description: refusedResend is the number of the latest attempt
+                          that carried out a user's Resend and certainly wasn't accepted.
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      repliesTo:
+                        description: |-
+                          repliesTo is the question that this reply is for. It is absent if the job's status hasn't shown a question with
+                          the digest in spec.continues.digest.
+                        properties:
+                          number:
+                            description: number is the question's position in its
+                              task, starting at 1.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          taskId:
+                            description: taskId is the task that asked the question.
+                            maxLength: 1024
+                            type: string
+                        required:
+                        - number
+                        - taskId
+                        type: object
+                      resumeTime:
+                        description: |-
+                          resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
+                          spec.activeDeadlineSeconds don't count the time before it.
+                        format: date-time
+                        type: string
+                      waitsFor:
+                        description: |-
+                          waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
+                          steps. To learn why a Delegation is waiting, read the reason and message of the Ready condition instead.
+                        maxLength: 64
+                        type: string
+                    type: object
                   lastAttemptTime:
                     description: lastAttemptTime is when the latest attempt began.
                     format: date-time
@@ -1076,25 +1091,28 @@ spec:
                           Unauthorized or BadGateway. New codes may be added.
                         maxLength: 256
                         type: string
-                      endTime:
-                        description: |-
-                          endTime is when the call of the latest attempt ended, with or without a response. It is set only while the
-                          message is in doubt.
-                          This field is internal to the operator and may change in any release.
-                        format: date-time
-                        type: string
+                      internal:
+                        description: internal is the operator's own state. It isn't
+                          part of the stable API, and may change in any release.
+                        properties:
+                          endTime:
+                            description: |-
+                              endTime is when the call of the latest attempt ended, with or without a response. It is set only while the
+                              message is in doubt.
+                            format: date-time
+                            type: string
+                          responseTime:
+                            description: |-
+                              responseTime is when the agent or a gateway responded to the latest attempt with this error. It is set only if
+                              the error leaves the outcome of that attempt in doubt.
+                            format: date-time
+                            type: string
+                        type: object
                       message:
                         description: |-
                           message has the details, at most 1 KiB. If the RemoteAgent is in another namespace, it is set only if the agent
                           has refused the message.
                         maxLength: 4096
-                        type: string
-                      responseTime:
-                        description: |-
-                          responseTime is when the agent or a gateway responded to the latest attempt with this error. It is set only if
-                          the error leaves the outcome of that attempt in doubt.
-                          This field is internal to the operator and may change in any release.
-                        format: date-time
                         type: string
                     required:
                     - code
@@ -1110,35 +1128,6 @@ spec:
                       attempt or retry, if one is scheduled.
                     format: date-time
                     type: string
-                  refusedResend:
-                    description: |-
-                      refusedResend is the number of the latest attempt that carried out a user's Resend and certainly wasn't accepted.
-                      This field is internal to the operator and may change in any release.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 0
-                    type: integer
-                  repliesTo:
-                    description: |-
-                      repliesTo is the question that this reply is for. It is absent if the job's status hasn't shown a question with
-                      the digest in spec.continues.digest.
-                      This field is internal to the operator and may change in any release.
-                    properties:
-                      number:
-                        description: number is the question's position in its task,
-                          starting at 1.
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 0
-                        type: integer
-                      taskId:
-                        description: taskId is the task that asked the question.
-                        maxLength: 1024
-                        type: string
-                    required:
-                    - number
-                    - taskId
-                    type: object
                   resolution:
                     description: resolution is the spec.resolution that the operator
                       applied.
@@ -1180,13 +1169,6 @@ spec:
                     - attempt
                     - time
                     type: object
-                  resumeTime:
-                    description: |-
-                      resumeTime is when the job last stopped waiting for a user or another job. If it is set, spec.deliveryDeadline and
-                      spec.activeDeadlineSeconds don't count the time before it.
-                      This field is internal to the operator and may change in any release.
-                    format: date-time
-                    type: string
                   retry:
                     description: retry is the number of the retry that the status
                       describes. It is absent before the first retry.
@@ -1208,13 +1190,6 @@ spec:
                     - InDoubt
                     - NotAccepted
                     - Accepted
-                    type: string
-                  waitsFor:
-                    description: |-
-                      waitsFor records what the Delegation is waiting for. The operator sets it only for waits that affect its next
-                      steps. To learn why a Delegation is waiting, read the reason and message of the Ready condition instead.
-                      This field is internal to the operator and may change in any release.
-                    maxLength: 64
                     type: string
                 type: object
               observedGeneration:
@@ -1294,79 +1269,39 @@ spec:
                         If there are more parts than the status can list, the last entry is more.zip, which has the rest.
                       items:
                         description: ArtifactStatus describes one part of the results.
-                          Its content is in text, configMapRef, chunks or location.
+                          Its content is in text, configMapRefs or location.
                         properties:
                           artifactId:
                             description: artifactId is the agent's id of the artifact.
                               It is absent for a part of a message.
                             maxLength: 1024
                             type: string
-                          chunks:
-                            description: chunks are the pieces, in order, of content
-                              that is too large for one ConfigMap.
+                          configMapRefs:
+                            description: |-
+                              configMapRefs name the ConfigMap keys whose values, joined in order, are the content. Large content has several.
+                              A key is in data for text, or else in binaryData. Parts with the same content share their keys.
                             items:
-                              description: ArtifactChunk is a piece of an artifact's
-                                content.
+                              description: KeyReference names one key of a ConfigMap
+                                or Secret in the same namespace.
                               properties:
-                                configMapRef:
-                                  description: configMapRef names the ConfigMap and
-                                    key that hold the piece. The key is in data for
-                                    text, or else in binaryData.
-                                  properties:
-                                    key:
-                                      description: key is the key in that object.
-                                      maxLength: 253
-                                      minLength: 1
-                                      type: string
-                                    name:
-                                      description: name is the name of the ConfigMap
-                                        or Secret.
-                                      maxLength: 253
-                                      minLength: 1
-                                      type: string
-                                  required:
-                                  - key
-                                  - name
-                                  type: object
-                                digest:
-                                  description: 'digest is the SHA-256 of the piece,
-                                    as sha256: and 64 hexadecimal digits.'
-                                  maxLength: 128
+                                key:
+                                  description: key is the key in that object.
+                                  maxLength: 253
+                                  minLength: 1
                                   type: string
-                                size:
-                                  description: size is the size of the piece in bytes.
-                                  format: int64
-                                  maximum: 9007199254740991
-                                  minimum: 0
-                                  type: integer
+                                name:
+                                  description: name is the name of the ConfigMap or
+                                    Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
                               required:
-                              - configMapRef
-                              - digest
-                              - size
+                              - key
+                              - name
                               type: object
                             maxItems: 16
                             type: array
                             x-kubernetes-list-type: atomic
-                          configMapRef:
-                            description: configMapRef names the ConfigMap and key
-                              that hold the content. Parts with the same content share
-                              them.
-                            properties:
-                              key:
-                                description: key is the key in that object.
-                                maxLength: 253
-                                minLength: 1
-                                type: string
-                              name:
-                                description: name is the name of the ConfigMap or
-                                  Secret.
-                                maxLength: 253
-                                minLength: 1
-                                type: string
-                            required:
-                            - key
-                            - name
-                            type: object
                           digest:
                             description: 'digest is the SHA-256 of the content, as
                               sha256: and 64 hexadecimal digits.'
@@ -1459,37 +1394,47 @@ spec:
                         a hash of the task's id, the question's number and its content. The query strings of links are left out.
                       maxLength: 128
                       type: string
-                    fingerprint:
-                      description: |-
-                        fingerprint is what the operator compares with each poll, to tell whether the task asks a new question.
-                        Replies use digest instead.
-                        This field is internal to the operator and may change in any release.
+                    internal:
+                      description: internal is the operator's own state. It isn't
+                        part of the stable API, and may change in any release.
                       properties:
-                        artifacts:
-                          description: artifacts is the SHA-256 of the artifacts that
-                            came with the question.
-                          maxLength: 128
-                          type: string
-                        history:
+                        fingerprint:
                           description: |-
-                            history is the SHA-256 of the agent's messages since the last user message. It is set only if the question
-                            consists of those, because it came without a status message.
-                          maxLength: 128
-                          type: string
-                        lastUserMessageId:
-                          description: lastUserMessageId is the id of the last message
-                            that the task had received when it asked.
-                          maxLength: 1024
-                          type: string
-                        message:
-                          description: message is the SHA-256 of that message's parts.
-                          maxLength: 128
-                          type: string
-                        messageId:
-                          description: messageId is the agent's id of the message
-                            that contains the question.
-                          maxLength: 1024
-                          type: string
+                            fingerprint is what the operator compares with each poll, to tell whether the task asks a new question.
+                            Replies use digest instead.
+                          properties:
+                            artifacts:
+                              description: artifacts is the SHA-256 of the artifacts
+                                that came with the question.
+                              maxLength: 128
+                              type: string
+                            history:
+                              description: |-
+                                history is the SHA-256 of the agent's messages since the last user message. It is set only if the question
+                                consists of those, because it came without a status message.
+                              maxLength: 128
+                              type: string
+                            lastUserMessageId:
+                              description: lastUserMessageId is the id of the last
+                                message that the task had received when it asked.
+                              maxLength: 1024
+                              type: string
+                            message:
+                              description: message is the SHA-256 of that message's
+                                parts.
+                              maxLength: 128
+                              type: string
+                            messageId:
+                              description: messageId is the agent's id of the message
+                                that contains the question.
+                              maxLength: 1024
+                              type: string
+                          type: object
+                        numberUncertain:
+                          description: |-
+                            numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
+                            history. The question then gets a digest that no earlier question had.
+                          type: boolean
                       type: object
                     number:
                       description: number is the question's position in its task,
@@ -1498,12 +1443,6 @@ spec:
                       maximum: 2147483647
                       minimum: 0
                       type: integer
-                    numberUncertain:
-                      description: |-
-                        numberUncertain is true if the operator may have missed earlier questions, and can't count them in the task's
-                        history. The question then gets a digest that no earlier question had.
-                        This field is internal to the operator and may change in any release.
-                      type: boolean
                     omittedArtifacts:
                       description: omittedArtifacts describes missing results. It
                         is absent if they are complete.

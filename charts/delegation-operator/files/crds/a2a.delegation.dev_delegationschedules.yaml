@@ -247,6 +247,7 @@ spec:
                           At the deadline, the operator cancels the task. The Delegation is Failed when the agent has canceled the task, or
                           if it still runs a minute later. spec.retry doesn't apply to that failure. The wait for the agent's response
                           counts, but until the agent responds to a job, the task can be canceled only if the agent lists it.
+                          A reply can't have this field.
                         format: int64
                         maximum: 315360000
                         minimum: 1
@@ -371,6 +372,7 @@ spec:
                           inputTimeout limits each wait for a reply or for credentials, counted from the question's time in
                           status.questions. By default a job waits forever. After the timeout, the operator rejects replies and ends the job
                           as it does at activeDeadlineSeconds. A reply that is already being sent postpones the timeout, and may be replayed.
+                          A reply can't have this field.
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
@@ -786,13 +788,22 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
-              lastEditTime:
-                description: |-
-                  lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
-                  time.
-                  This field is internal to the operator and may change in any release.
-                format: date-time
-                type: string
+              internal:
+                description: internal is the operator's own state. It isn't part of
+                  the stable API, and may change in any release.
+                properties:
+                  lastEditTime:
+                    description: |-
+                      lastEditTime is when the operator saw a change of the schedule or the time zone. No run starts for an earlier
+                      time.
+                    format: date-time
+                    type: string
+                  observedSchedule:
+                    description: observedSchedule is spec.schedule and the time zone,
+                      as last observed by the operator.
+                    maxLength: 512
+                    type: string
+                type: object
               lastMissedTime:
                 description: lastMissedTime is the latest scheduled time whose run
                   was skipped.
@@ -850,12 +861,6 @@ spec:
                 maximum: 9007199254740991
                 minimum: -1
                 type: integer
-              observedSchedule:
-                description: |-
-                  observedSchedule is spec.schedule and the time zone, as last observed by the operator.
-                  This field is internal to the operator and may change in any release.
-                maxLength: 512
-                type: string
             type: object
         required:
         - spec
