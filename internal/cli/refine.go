@@ -20,7 +20,7 @@ func (p *plugin) refine() *cobra.Command {
 	c := &cobra.Command{
 		Use:               "refine NAME [TEXT]",
 		Short:             "Ask for a revision of a result",
-		Long:              "Create a job in the same context that refers to the task of NAME, once that has finished.",
+		Long:              "Create a job that follows up NAME in the same context, once NAME has finished.",
 		Example:           "  kubectl delegation refine reconcile-2026-09 'Leave out bank fees' --name revise-2026-09",
 		RunE:              p.action(1, 2, d.submitRefinement),
 		ValidArgsFunction: p.completeDelegations(1, nil),

@@ -116,6 +116,12 @@ func (dec *decision) namesTargetTasks() bool {
 		return false
 	}
 
-	references := dec.envelope.References
-	return len(references) == 0 || slices.EqualFunc(references, dec.Related.Refined, isTaskOf)
+	for _, taskID := range dec.envelope.References {
+		ownsTask := func(job *record.Summary) bool { return isTaskOf(taskID, job) }
+		if !slices.ContainsFunc(dec.Related.Refined, ownsTask) {
+			return false
+		}
+	}
+
+	return true
 }

@@ -27,6 +27,19 @@ func TestARefinementNeedsFinishedTasks(t *testing.T) {
 				}
 			},
 		},
+		"is rejected if a job has neither a task nor a known context": {
+			given: func(w *world) {
+				refineTasksIn(w, v1alpha1.TaskStateCompleted)
+				w.Related.Refined[0].Status = v1alpha1.DelegationStatus{
+					Phase:    v1alpha1.PhaseCompleted,
+					Delivery: v1alpha1.DeliveryStatus{State: v1alpha1.DeliveryAccepted},
+				}
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonRejected,
+			wantMessage: []string{"no response that shows its context"},
+		},
 		"waits until all its tasks have finished": {
 			given:       func(w *world) { refineTasksIn(w, v1alpha1.TaskStateCompleted, v1alpha1.TaskStateWorking) },
 			wantWrites:  new(1),

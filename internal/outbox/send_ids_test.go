@@ -615,6 +615,23 @@ func TestJournalThatIsEditedDuringACallPutsNoCrossNamespaceIDIntoTheStatus(t *te
 	assert.Equal(t, "status.contextId", status.ContextID, sentContextID)
 }
 
+func TestJournaledEndPutsNoCrossNamespaceContextIntoTheStatus(t *testing.T) {
+	w := newWorld(t)
+	sendAsTenant(w, "m-1", "")
+	w.SetJournal(record.Journal{End: &record.End{
+		Phase:    v1alpha1.PhaseCompleted,
+		Reason:   v1alpha1.ReasonCompleted,
+		Time:     start,
+		Delivery: v1alpha1.DeliveryAccepted,
+		Context:  mappedContextID("victim", "c-1"),
+	}})
+
+	status := w.Decide().Status
+
+	assert.Equal(t, "the phase", status.Phase, v1alpha1.PhaseCompleted)
+	assert.Equal(t, "status.contextId", status.ContextID, "")
+}
+
 func TestJournalWithCrossNamespaceIDsStopsAllCalls(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"looks up a refinement of its target's task": {

@@ -28,7 +28,8 @@ func (dec jobDecision) hasKnownReply(task *wire.Task, question *v1alpha1.Questio
 // hasUnseenReply reports whether the task's history has a reply that the status doesn't know about. It may come from
 // another client, or from this cluster before it was restored from an older snapshot.
 func (dec jobDecision) hasUnseenReply(task *wire.Task, question *v1alpha1.Question) bool {
-	return !question.IsReplied() && task.HasMessageAfter(question.Internal.Fingerprint.LastUserMessageID, dec.pendingReplyID())
+	lastMessageID := question.Internal.Fingerprint.LastUserMessageID
+	return !question.IsReplied() && task.HasMessageAfter(lastMessageID, dec.pendingReplyID())
 }
 
 // mayHaveReply reports whether the agent may have accepted a reply to the latest question. A claim alone isn't enough.

@@ -35,7 +35,7 @@ type Envelope struct {
 	ContextID string
 	// TaskID is the task that the message continues. It is empty if the message starts a new task.
 	TaskID string
-	// References are the tasks that the message refines.
+	// References are the tasks that the message refines. A job that was answered without a task adds none.
 	References []string
 	// Encoding is the encoding version of the message. After a rollback it may exceed LatestEncoding.
 	Encoding int32
@@ -108,7 +108,7 @@ func (r *Record) newEnvelope(messageID string, targets Targets, agentChoosesCont
 		envelope.TaskID = targets.Job.TaskID
 	}
 	for _, target := range targets.Refined {
-		if target != nil {
+		if target != nil && target.TaskID != "" {
 			envelope.References = append(envelope.References, target.TaskID)
 		}
 	}

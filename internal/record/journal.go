@@ -182,6 +182,8 @@ type End struct {
 	Code wire.Code `json:"code,omitempty"`
 	// Task is status.taskId. A reply needs it because its job may have a different task by the time of a restore.
 	Task string `json:"task,omitempty"`
+	// Context is status.contextId, if there is no task that would show it again.
+	Context string `json:"context,omitempty"`
 }
 
 // SetJournal sets the journal annotation on d. The caller is responsible for persisting the object.
@@ -356,7 +358,7 @@ func (j journalJSON) fitsStatus() bool {
 	if j.Resolution != nil && !resolutionFitsStatus(j.Resolution) {
 		return false
 	}
-	if j.End != nil && !timesFitStatus(j.End.Time) {
+	if j.End != nil && !endFitsStatus(j.End) {
 		return false
 	}
 	return retryFitsStatus(j.Retry)
@@ -370,6 +372,10 @@ func attemptFitsStatus(attempt *Attempt) bool {
 		return false
 	}
 	return timesFitStatus(attempt.First, attempt.Started, attempt.Deadline, attempt.Contract.Since)
+}
+
+func endFitsStatus(end *End) bool {
+	return len(end.Context) <= maxIDLength && timesFitStatus(end.Time)
 }
 
 func resolutionFitsStatus(resolution *v1alpha1.ResolutionStatus) bool {

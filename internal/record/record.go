@@ -184,6 +184,11 @@ func (r *Record) endedWithDirectMessage() bool {
 	return completed && r.End.Delivery == v1alpha1.DeliveryAccepted && r.End.Task == ""
 }
 
+// HasDirectResponse reports whether the agent has responded to a job without a task, in a known context.
+func HasDirectResponse(status *v1alpha1.DelegationStatus) bool {
+	return status.Delivery.State == v1alpha1.DeliveryAccepted && status.TaskID == "" && status.ContextID != ""
+}
+
 // IsReportedSuccess reports whether an outcome follows a report of success, whether or not that has met spec.expect.
 func IsReportedSuccess(phase v1alpha1.Phase, reason v1alpha1.Reason) bool {
 	return phase == v1alpha1.PhaseCompleted || reason == v1alpha1.ReasonExpectationNotMet

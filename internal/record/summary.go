@@ -74,6 +74,8 @@ type Summary struct {
 	HasLeftQuestionOpen bool
 	// InDoubt is true if, according to the status, the agent may or may not have the message.
 	InDoubt bool
+	// HasDirectResponse is true if the agent has responded to the job without a task, in the context ContextID.
+	HasDirectResponse bool
 
 	// TaskID is status.taskId.
 	TaskID string
@@ -129,7 +131,7 @@ func Summarize(d *v1alpha1.Delegation) *Summary {
 func (r *Record) Summarize() *Summary {
 	d := r.Delegation
 	status := &d.Status
-	messageIDTaken := status.Phase == v1alpha1.PhaseRejected && status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForForce
+	waitsForForce := status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForForce
 
 	summary := &Summary{
 		Namespace:       d.Namespace,
@@ -158,9 +160,10 @@ func (r *Record) Summarize() *Summary {
 		Session:       r.recordedSession(),
 
 		Phase:               status.Phase,
-		MessageIDTaken:      messageIDTaken,
+		MessageIDTaken:      status.Phase == v1alpha1.PhaseRejected && waitsForForce,
 		HasLeftQuestionOpen: HasLeftQuestionOpen(d),
 		InDoubt:             status.Delivery.State == v1alpha1.DeliveryInDoubt,
+		HasDirectResponse:   HasDirectResponse(status),
 
 		TaskID:    status.TaskID,
 		ContextID: status.ContextID,

@@ -214,8 +214,8 @@ func (p *planner) classifyRun(run *record.Summary) {
 	}
 }
 
-// observeEdit sets status.internal.lastEditTime if the cron expression or the time zone has changed. The new times apply only
-// from then on. Otherwise, moving a daily run to a time that has already passed would run it twice that day.
+// observeEdit sets status.internal.lastEditTime if the cron expression or the time zone has changed. The new times
+// apply only from then on. Otherwise, moving a daily run to a time that has already passed would run it twice that day.
 func (p *planner) observeEdit() {
 	current := p.spec.Schedule + " " + ptr.Deref(p.spec.TimeZone, defaultTimeZone)
 	if observed := p.Status.Internal.ObservedSchedule; observed != "" && observed != current {

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
@@ -114,12 +115,12 @@ func formSizeRefusal(q *compose.Question) string {
 	return "The agent's form is too large for this page. Use " + state.Prompt{}.Command("reply", q.Delegation)
 }
 
-// loadRefinedResults returns the results of the tasks that a message refers to.
+// loadRefinedResults returns the results of the jobs that a message follows up.
 func (v *visit) loadRefinedResults(ctx context.Context, d *v1alpha1.Delegation) []file {
 	var files []file
 	for _, ref := range d.Spec.Refines {
 		earlier, err := v.getDelegation(ctx, ref.Name)
-		if err != nil || !refersToTask(d, earlier) {
+		if err != nil || !followsUp(d, earlier) {
 			files = append(files, file{Name: ref.Name, Problem: "the task that the message refers to can't be found"})
 			continue
 		}
@@ -130,9 +131,15 @@ func (v *visit) loadRefinedResults(ctx context.Context, d *v1alpha1.Delegation) 
 	return files
 }
 
-// refersToTask compares task IDs, because the name of the earlier Delegation may have been reused.
-func refersToTask(d, earlier *v1alpha1.Delegation) bool {
-	return earlier.AgentKey() == d.AgentKey() && slices.Contains(sentAttempt(d).References, earlier.Status.TaskID)
+// followsUp compares the agent's IDs, because the name of the earlier Delegation may have been reused.
+func followsUp(d, earlier *v1alpha1.Delegation) bool {
+	if earlier.AgentKey() != d.AgentKey() {
+		return false
+	}
+	if record.HasDirectResponse(&earlier.Status) {
+		return earlier.Status.ContextID == d.Status.ContextID
+	}
+	return slices.Contains(sentAttempt(d).References, earlier.Status.TaskID)
 }
 
 // PreviousReply returns the job's record of the last reply that the agent accepted, or nil.

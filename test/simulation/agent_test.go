@@ -315,7 +315,8 @@ func (a *agent) handleListTasks(c call) (result any, code int) {
 func (a *agent) handleSendMessage(c call) (result any, code int) {
 	if a.respondsDirectly {
 		t := a.startTask(c)
-		return map[string]any{"message": map[string]any{"messageId": t.id, "role": "ROLE_AGENT", "parts": textParts(t.result())}}, 0
+		message := map[string]any{"messageId": t.id, "contextId": t.contextID, "role": "ROLE_AGENT", "parts": textParts(t.result())}
+		return map[string]any{"message": message}, 0
 	}
 	if c.taskID() == "" {
 		return map[string]any{"task": a.startTask(c).encode()}, 0

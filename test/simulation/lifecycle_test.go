@@ -347,6 +347,51 @@ var lifecycleScenarios = map[string]func(*world){
 			w.expectTaskFollows(final, lastRetry)
 		}
 	},
+	"refinement of a direct response is replayed in its context": func(w *world) {
+		a := w.setUp(traits{respondsDirectly: true, deduplicates: true})
+		a.submit(books, script{Name: "draft"})
+		w.mustAwait(books, "draft", v1alpha1.ReasonCompleted)
+
+		a.loseNextResponse()
+		a.submit(books, script{Name: "final"}, refining("draft"))
+
+		w.mustAwait(books, "final", v1alpha1.ReasonCompleted)
+		a.expectOnlyContextOf("draft", "final")
+	},
+	"refinement of a direct response has the context that the agent chose": func(w *world) {
+		a := w.setUp(traits{respondsDirectly: true})
+		a.adjustTask = func(t *task) {
+			if t.Name == "draft" {
+				t.contextID = "c-chosen"
+			}
+		}
+
+		a.submit(books, script{Name: "draft"})
+		a.submit(books, script{Name: "final"}, refining("draft"))
+
+		w.mustAwait(books, "final", v1alpha1.ReasonCompleted)
+		a.expectOnlyContextOf("draft", "final")
+	},
+	"direct response that lacks its evidence can be refined": func(w *world) {
+		a := payingDirectly(w, pretendedPayment)
+		w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
+
+		a.submit(books, script{Name: "insist"}, refining("pay"))
+
+		w.mustAwait(books, "insist", v1alpha1.ReasonCompleted)
+		a.expectOnlyContextOf("pay", "insist")
+	},
+	"direct response can be refined after a restore without the status": func(w *world) {
+		a := w.setUp(traits{respondsDirectly: true})
+		a.submit(books, script{Name: "draft"})
+		w.mustAwait(books, "draft", v1alpha1.ReasonCompleted)
+
+		w.crashAnd(restoreWithoutStatus)
+		a.submit(books, script{Name: "final"}, refining("draft"))
+
+		w.mustAwait(books, "final", v1alpha1.ReasonCompleted)
+		a.expectOnlyContextOf("draft", "final")
+	},
 
 	// The limits of a RemoteAgent.
 	"only new tasks wait for admission": func(w *world) {
@@ -449,4 +494,17 @@ func (w *world) expectTaskFollows(t, source *task) {
 
 	input := message.Get("parts.1.text").Str
 	w.expect(input == source.result(), "task %s has the input %.50q; want the result of %s", t.id, input, source.id)
+}
+
+// expectOnlyContextOf expects that a follow-up was accepted once, in the context of its source, and refers to no task.
+func (a *agent) expectOnlyContextOf(source, followUp string) {
+	a.expectTasks(followUp, completed)
+
+	want := a.listTasksOf(source)[0].contextID
+	for _, t := range a.listTasksOf(followUp) {
+		a.w.expect(t.contextID == want, "%s is in the context %q; want %q", followUp, t.contextID, want)
+
+		references := gjson.GetBytes(t.history[0], "referenceTaskIds")
+		a.w.expect(!references.Exists(), "%s references %s; want no task", followUp, references.Raw)
+	}
 }

@@ -72,12 +72,17 @@ func decodeDirectMessage(message Object) wire.Result {
 	parts = append(parts, metadata.encode()...)
 
 	preview := messagePreview(message, maxDirectPreview)
-	result := wire.Result{Outcome: wire.Accepted, DirectMessage: &preview, DirectMessageParts: parts}
+	result := wire.Result{
+		Outcome:                wire.Accepted,
+		DirectMessage:          &preview,
+		DirectMessageParts:     parts,
+		DirectMessageContextID: storableID(message.Text("contextId")),
+	}
 
 	if taskID := storableID(message.Text("taskId")); taskID != "" {
 		result.Task = &wire.Task{
 			ID:           taskID,
-			ContextID:    storableID(message.Text("contextId")),
+			ContextID:    result.DirectMessageContextID,
 			State:        v1alpha1.TaskStateSubmitted,
 			Message:      messagePreview(message, maxPreview),
 			MessageParts: parts,

@@ -66,6 +66,8 @@ type Result struct {
 	DirectMessage *string
 	// DirectMessageParts are all parts of that Message.
 	DirectMessageParts []ArtifactPart
+	// DirectMessageContextID is the contextId of that Message. It is empty if the agent has omitted it.
+	DirectMessageContextID string
 }
 
 // IsServerError reports whether the response has a 5xx status that may mean an outage. Neither a 501 nor a

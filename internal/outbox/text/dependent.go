@@ -55,11 +55,11 @@ var (
 		message: "dependency canceled: Delegation {target} in spec.refines can't be refined",
 	}
 
-	NoTask = Template{
+	LostContext = Template{
 		reason:  v1alpha1.ReasonRejected,
 		phase:   v1alpha1.PhaseRejected,
-		summary: "dependency {target} has no task",
-		message: "dependency has no task: Delegation {target} ended without a task",
+		summary: "dependency {target} has no known context",
+		message: "dependency lost: Delegation {target} has no task, and no response that shows its context",
 	}
 
 	LostTask = Template{
