@@ -228,6 +228,7 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 
 	if endpoint := ra.Status.Endpoint; endpoint != nil && !agentclient.CanListTasks(*endpoint) {
 		profile.Lookup = v1alpha1.LookupNone
+		profile.LacksListTasks = true
 	}
 
 	dedup := ptr.Deref(ra.Status.Deduplication, v1alpha1.DeduplicationStatus{})

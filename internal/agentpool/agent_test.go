@@ -162,11 +162,12 @@ func TestUpdateModeAndCardDecideAboutPush(t *testing.T) {
 
 func TestAuthoritativeLookupNeedsListTasks(t *testing.T) {
 	tests := map[string]struct {
-		version string
-		want    v1alpha1.LookupMode
+		version   string
+		want      v1alpha1.LookupMode
+		wantLacks bool
 	}{
 		"A2A 1.0 has the method": {version: "1.0", want: v1alpha1.LookupAuthoritative},
-		"A2A 0.3 lacks it":       {version: "0.3.0", want: v1alpha1.LookupNone},
+		"A2A 0.3 lacks it":       {version: "0.3.0", want: v1alpha1.LookupNone, wantLacks: true},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -174,8 +175,13 @@ func TestAuthoritativeLookupNeedsListTasks(t *testing.T) {
 			ra.Spec.Contract.TaskLookup.Mode = v1alpha1.LookupAuthoritative
 			ra.Status.Endpoint = &v1alpha1.AgentInterface{URL: "https://a.example.com", ProtocolBinding: "JSONRPC", ProtocolVersion: tc.version}
 
-			if got := profileOf(ra).Lookup; got != tc.want {
-				t.Errorf("Lookup = %s, want %s", got, tc.want)
+			profile := profileOf(ra)
+
+			if profile.Lookup != tc.want {
+				t.Errorf("Lookup = %s, want %s", profile.Lookup, tc.want)
+			}
+			if profile.LacksListTasks != tc.wantLacks {
+				t.Errorf("LacksListTasks = %t, want %t", profile.LacksListTasks, tc.wantLacks)
 			}
 		})
 	}

@@ -254,9 +254,22 @@ func TestNextStepOfAnAttemptInDoubtWithoutALookup(t *testing.T) {
 				w.RecordAttempt(1, wire.Ambiguous)
 				w.SetClock(timeout)
 			},
-			wantWrites: new(1),
-			wantPhase:  v1alpha1.PhaseUnknown,
-			wantReason: v1alpha1.ReasonOutcomeUnknown,
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonOutcomeUnknown,
+			wantMessage: []string{"its contract has no task lookup"},
+		},
+		"gives the protocol version as the cause of Unknown if that version has no ListTasks": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.Agent.LacksListTasks = true
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.SetClock(timeout)
+			},
+			wantWrites:  new(1),
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonOutcomeUnknown,
+			wantMessage: []string{"it uses A2A 0.3, which can't list tasks"},
 		},
 		"waits for the deadline of another process's attempt": {
 			given: func(w *world) {

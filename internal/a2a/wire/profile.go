@@ -25,6 +25,9 @@ type Profile struct {
 
 	// Lookup specifies what it proves if ListTasks doesn't show a message.
 	Lookup v1alpha1.LookupMode
+	// LacksListTasks is true if the endpoint's protocol version has no ListTasks. Lookup is then None, whatever the
+	// contract specifies.
+	LacksListTasks bool
 	// ConsistencyDelay is how long after an attempt's deadline the Lookup guarantee starts to hold.
 	ConsistencyDelay time.Duration
 	// LookupRetention is how long after the first attempt the Lookup guarantee ends.
