@@ -160,15 +160,34 @@ const requirePushedImage = `
 kubectl get deployment -n delegation-operator-system ` + deployment + ` -o jsonpath='{..image}' | grep -Fxf pushed
 `
 
+// createJob creates a job as soon as its CRD is served.
+const createJob = `
+kubectl wait --for=condition=Established crd/delegations.a2a.delegation.dev
+kubectl create -f - <<END
+apiVersion: a2a.delegation.dev/v1alpha1
+kind: Delegation
+metadata: {name: earlier}
+spec: {agentRef: {name: finance}, message: {parts: [{text: Hello}]}}
+END
+`
+
+// requireJob fails unless the job of createJob still exists.
+const requireJob = `
+kubectl get delegation earlier
+`
+
 // The sh blocks of each section run on a new cluster. TestRelease runs the commands of the release notes.
 func TestTheDocumentedCommands(t *testing.T) {
 	t.Parallel()
 
 	section := func(page, heading string) string { return strings.Join(readCommands(t, page, heading), "") }
 	build := section("docs/install.md", "Build from source")
+	install := build + readCommands(t, "docs/install.md", "Helm")[0]
+	move := section("docs/install.md", "Move to another namespace")
 	scripts := map[string]string{
 		"README":              section("README.md", "Install") + requirePushedImage,
 		"Helm":                build + section("docs/install.md", "Helm"),
+		"Move":                install + createJob + move + requireJob,
 		"Kustomize":           build + section("docs/install.md", "Kustomize") + requirePushedImage,
 		"Selected namespaces": build + section("charts/delegation-operator/README.md", "Selected namespaces") + requirePushedImage,
 	}
