@@ -365,6 +365,22 @@ func TestARestoredJobSaysThatItsDirectResponseIsLost(t *testing.T) {
 	assert.Contains(t, "the explanation", omitted.Message, "can't return them again")
 }
 
+func TestARestoredJobKeepsTheContextOfItsDirectResponse(t *testing.T) {
+	w := newWorld(t)
+	w.JournalAttempt(1)
+	w.Respond(wire.SendMessage, wire.Accepted)
+	w.Result.DirectMessage = new("paid")
+	w.Result.DirectMessageContextID = "c-chosen"
+	w.Settle()
+
+	w.SetClock(time.Hour)
+	w.RestoreWithoutStatus()
+	w.FindNothing()
+	w.Settle()
+
+	assert.Equal(t, "status.contextId", w.Delegation.Status.ContextID, "c-chosen")
+}
+
 // downgradeAfterAttempt records an attempt of a newer manager, whose encoding this one doesn't know, and lets an hour pass.
 func downgradeAfterAttempt(w *world, outcome wire.Outcome) {
 	w.t.Helper()

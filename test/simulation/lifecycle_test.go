@@ -381,17 +381,6 @@ var lifecycleScenarios = map[string]func(*world){
 		w.mustAwait(books, "insist", v1alpha1.ReasonCompleted)
 		a.expectOnlyContextOf("pay", "insist")
 	},
-	"direct response can be refined after a restore without the status": func(w *world) {
-		a := w.setUp(traits{respondsDirectly: true})
-		a.submit(books, script{Name: "draft"})
-		w.mustAwait(books, "draft", v1alpha1.ReasonCompleted)
-
-		w.crashAnd(restoreWithoutStatus)
-		a.submit(books, script{Name: "final"}, refining("draft"))
-
-		w.mustAwait(books, "final", v1alpha1.ReasonCompleted)
-		a.expectOnlyContextOf("draft", "final")
-	},
 
 	// The limits of a RemoteAgent.
 	"only new tasks wait for admission": func(w *world) {
