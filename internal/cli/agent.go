@@ -17,6 +17,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 func (p *plugin) agent() *cobra.Command {
@@ -97,7 +98,8 @@ func (p *plugin) printAgents(ctx context.Context, _ []string) error {
 		return printObjects(p, "RemoteAgent", agents)
 	}
 	if len(list.Items) == 0 {
-		p.note("No agents found. Add one with kubectl delegation agent add, or use -n to find a shared one.")
+		p.note("No agents found. Add one with %s, or use -n to find a shared one.",
+			p.prompt.Kubectl("delegation agent add", p.namespace, ""))
 		return nil
 	}
 
@@ -110,16 +112,19 @@ type missingAgentError struct {
 	key client.ObjectKey
 	// similar holds the names of the namespace's RemoteAgents that the user may have meant.
 	similar []string
+	prompt  state.Prompt
 }
 
 func (e *missingAgentError) Error() string {
 	text := fmt.Sprintf("namespace %s has no RemoteAgent %q", e.key.Namespace, e.key.Name)
+	add := e.prompt.Kubectl("delegation agent add", e.key.Namespace, "")
 	if len(e.similar) > 0 {
-		return fmt.Sprintf("%s; did you mean %s? Otherwise add it with kubectl delegation agent add",
-			text, strings.Join(e.similar, " or "))
+		return fmt.Sprintf("%s; did you mean %s? Otherwise add it with %s", text, strings.Join(e.similar, " or "), add)
 	}
-	return text + "; kubectl delegation agent list lists the agents, and kubectl delegation agent add adds one. " +
-		"For an agent that another team shares, write NAMESPACE/NAME"
+
+	list := e.prompt.Kubectl("delegation agent list", e.key.Namespace, "")
+	return fmt.Sprintf("%s; %s lists the agents, and %s adds one. "+
+		"For an agent that another team shares, write NAMESPACE/NAME", text, list, add)
 }
 
 // getAgent reads the RemoteAgent [NAMESPACE/]NAME. If that doesn't exist, the error is a *missingAgentError.
@@ -139,7 +144,7 @@ func (p *plugin) getAgent(ctx context.Context, arg string) (*v1alpha1.RemoteAgen
 	if listErr := p.client.List(ctx, agents, client.InNamespace(key.Namespace)); apierrors.IsNotFound(listErr) {
 		return ra, err // the CRD is missing
 	}
-	return nil, &missingAgentError{key: key, similar: similarAgentNames(key.Name, agents.Items)}
+	return nil, &missingAgentError{key: key, similar: similarAgentNames(key.Name, agents.Items), prompt: p.prompt}
 }
 
 // similarAgentNames finds likely typos in the same way as cobra suggests commands.

@@ -123,8 +123,8 @@ func (s *setAgentCommand) applyURL(ra *v1alpha1.RemoteAgent) error {
 		return nil
 	}
 	if len(ra.Spec.Interfaces) > 0 {
-		return fmt.Errorf("--url doesn't change the endpoint in spec.interfaces. Use kubectl edit remoteagent -n %s %s",
-			ra.Namespace, ra.Name)
+		return fmt.Errorf("--url doesn't change the endpoint in spec.interfaces. Use %s",
+			s.prompt.Kubectl("edit remoteagent", ra.Namespace, ra.Name))
 	}
 
 	ra.Spec.CardURL = s.url

@@ -166,11 +166,13 @@ func (a *agentConnection) grantAccess(ctx context.Context, ra *v1alpha1.RemoteAg
 		return err
 	}
 
+	// The user's flags would deny the commands too, and kubectl create rolebinding would take --user for a subject.
+	admin := a.prompt.ForAdministrator()
 	a.note("error: %v\nThe agent becomes ready once an administrator has run:", err)
-	a.note("  kubectl create role %s -n %s --verb get --resource secrets --resource-name %s",
-		name, ra.Namespace, access.SecretName)
-	a.note("  kubectl create rolebinding %s -n %s --role %[1]s --user %[3]s",
-		name, ra.Namespace, state.QuoteForShell(access.User))
+	a.note("  %s --verb get --resource secrets --resource-name %s",
+		admin.Kubectl("create role "+name, ra.Namespace, ""), access.SecretName)
+	a.note("  %s --role %s --user %s",
+		admin.Kubectl("create rolebinding "+name, ra.Namespace, ""), name, state.QuoteForShell(access.User))
 	return exitError(state.Blocked)
 }
 

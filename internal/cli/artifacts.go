@@ -152,7 +152,7 @@ func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatu
 	}
 
 	if d.Status.OmittedArtifacts != nil {
-		a.note("%s: %s", d.Name, state.DescribeMissingJobResults(d))
+		a.note("%s: %s", d.Name, state.DescribeMissingJobResults(a.prompt, d))
 	}
 
 	return entries

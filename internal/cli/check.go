@@ -188,9 +188,9 @@ func (k *checkCommand) checkManager(ctx context.Context) finding {
 		return finding{unclear, err.Error()}
 	}
 
+	listPods := k.prompt.Kubectl("get pods", metav1.NamespaceAll, "-A -l app.kubernetes.io/name=delegation-operator")
 	return finding{no, fmt.Sprintf("no manager responded in namespace %s within %s%s. Check that its pods run and that "+
-		"it serves this namespace: kubectl get pods -A -l app.kubernetes.io/name=delegation-operator", k.namespace,
-		k.managerTimeout, k.describeLeases(ctx))}
+		"it serves this namespace: %s", k.namespace, k.managerTimeout, k.describeLeases(ctx), listPods)}
 }
 
 // describeLeases returns a clause for each manager that holds a lease. It is empty if the user can't list leases.

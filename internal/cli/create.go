@@ -196,7 +196,8 @@ func (d *draft) buildRun(ctx context.Context) (*v1alpha1.Delegation, error) {
 		return nil, fmt.Errorf("--from-schedule: %w", err)
 	}
 	if source.DecodeError != "" {
-		return nil, fmt.Errorf("--from-schedule: %s; correct it with kubectl edit", source.DecodeError)
+		return nil, fmt.Errorf("--from-schedule: %s; correct it with %s", source.DecodeError,
+			d.prompt.Kubectl("edit delegationschedule", source.Namespace, source.Name))
 	}
 
 	if d.missedTime == "" {
@@ -236,7 +237,8 @@ func (d *draft) buildCopy(ctx context.Context) (*v1alpha1.Delegation, error) {
 		return nil, fmt.Errorf("--from: %w", err)
 	}
 	if source.DecodeError != "" {
-		return nil, fmt.Errorf("--from: %s; correct it with kubectl edit", source.DecodeError)
+		return nil, fmt.Errorf("--from: %s; correct it with %s", source.DecodeError,
+			d.prompt.Kubectl("edit delegation", source.Namespace, source.Name))
 	}
 	if to := source.Spec.Continues; to != nil {
 		return nil, fmt.Errorf("--from: %s is a reply to one question; specify its job, %s", source.Name, to.Name)

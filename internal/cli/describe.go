@@ -138,6 +138,6 @@ func (p *plugin) findObjectOfAnyKind(ctx context.Context, name string) (client.O
 		}
 	}
 
-	return nil, fmt.Errorf("%q not found in namespace %s (searched %s): kubectl get a2a lists the names; "+
-		"-n selects another namespace", name, p.namespace, strings.Join(searched, ", "))
+	return nil, fmt.Errorf("%q not found in namespace %s (searched %s): %s lists the names; -n selects another namespace",
+		name, p.namespace, strings.Join(searched, ", "), p.prompt.Kubectl("get a2a", p.namespace, ""))
 }

@@ -84,7 +84,8 @@ func (d *draft) build(ctx context.Context) (*v1alpha1.Delegation, error) {
 			"An argument without a flag is the name of a job")
 	}
 	if d.Spec.AgentRef.Name == "" {
-		return nil, errors.New("--agent is missing; specify a name from kubectl get remoteagents, or NAMESPACE/NAME")
+		return nil, fmt.Errorf("--agent is missing; specify a name from %s, or NAMESPACE/NAME",
+			d.prompt.Kubectl("get remoteagents", d.namespace, ""))
 	}
 	if err := expect.Validate(d.Spec.Expect); err != nil {
 		return nil, fmt.Errorf("--expect-data and --expect-tool: %w", err)

@@ -26,7 +26,7 @@ func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 const installAdvice = "ask an administrator to install the operator, as " + screen.DocsURL + "install.md describes"
 
 // explain adds a remedy to an error of the API server.
-func explain(err error) error {
+func (p *plugin) explain(err error) error {
 	if clientcmd.IsEmptyConfig(err) {
 		return fmt.Errorf("%w: specify a kubeconfig with --kubeconfig or KUBECONFIG", err)
 	}
@@ -41,7 +41,8 @@ func explain(err error) error {
 	case apierrors.IsNotFound(err) && (details == nil || details.Name == ""):
 		return fmt.Errorf("the cluster has no %s kind (%w): %s", v1alpha1.GroupVersion.Group, err, installAdvice)
 	case apierrors.IsNotFound(err):
-		return fmt.Errorf("%w: kubectl get %s lists them; -n selects another namespace", err, details.Kind)
+		return fmt.Errorf("%w: %s lists them; -n selects another namespace", err,
+			p.prompt.Kubectl("get "+details.Kind, p.namespace, ""))
 	case apierrors.IsForbidden(err):
 		return fmt.Errorf("%w\nAsk an admin for %s", err, missingRole(err.Error()))
 	case apierrors.IsConflict(err):

@@ -238,8 +238,8 @@ func (d *draft) findConfigMap(ctx context.Context, wanted *corev1.ConfigMap) (*c
 	}
 
 	if !bytes.Equal(storedContent(stored), storedContent(wanted)) {
-		return nil, fmt.Errorf("the ConfigMap exists with other content: kubectl delete configmap -n %s %s",
-			stored.Namespace, stored.Name)
+		return nil, fmt.Errorf("the ConfigMap exists with other content: %s",
+			d.prompt.Kubectl("delete configmap", stored.Namespace, stored.Name))
 	}
 	return stored, nil
 }
@@ -252,8 +252,9 @@ func (d *draft) storeFiles(ctx context.Context, owner *v1alpha1.Delegation) erro
 			{APIVersion: v1alpha1.GroupVersion.String(), Kind: "Delegation", Name: owner.Name, UID: owner.UID},
 		}
 		if err := d.storeFile(ctx, cm); err != nil {
-			return fmt.Errorf("%s exists, but isn't sent without its ConfigMap %s. Run kubectl delete delegation "+
-				"-n %s %[1]s, and then this command again. The cause: %[4]w", owner.Name, cm.Name, owner.Namespace, err)
+			deletion := d.prompt.Kubectl("delete delegation", owner.Namespace, owner.Name)
+			return fmt.Errorf("%s exists, but isn't sent without its ConfigMap %s. Run %s, and then this command again. "+
+				"The cause: %w", owner.Name, cm.Name, deletion, err)
 		}
 	}
 	return nil

@@ -83,7 +83,7 @@ func (g *getCommand) run(ctx context.Context, names []string) error {
 		return g.printReplies(ctx, group)
 	}
 	if g.exitCode && len(group) == 0 { // otherwise a mistyped label would report success
-		return errNoDelegations
+		return g.noDelegationsError()
 	}
 
 	list := g.narrow(group)

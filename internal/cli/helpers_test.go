@@ -30,7 +30,7 @@ func allCommands() map[string]*cobra.Command {
 			walk(c, prefix+c.Name()+" ")
 		}
 	}
-	walk(command(nil, NewConfigFlags(), genericiooptions.NewTestIOStreamsDiscard()), "")
+	walk(newPlugin(NewConfigFlags(), genericiooptions.NewTestIOStreamsDiscard()).command(nil), "")
 
 	return commands
 }

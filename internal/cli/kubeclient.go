@@ -67,9 +67,7 @@ func (p *plugin) connect() error {
 	pod, err := rest.InClusterConfig()
 	p.inCluster = err == nil && pod.Host == config.Host
 
-	// Suggested commands run without the -n and --context of this one. After an error they all name their namespace.
-	plain := genericclioptions.ConfigFlags{KubeConfig: p.flags.KubeConfig}
-	p.prompt.Namespace, _, _ = plain.ToRawKubeConfigLoader().Namespace()
+	p.prompt = newPrompt(p.flags)
 	p.namespace, p.hasNamespaceFlag, err = p.flags.ToRawKubeConfigLoader().Namespace()
 	return err
 }

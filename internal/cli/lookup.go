@@ -5,7 +5,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -19,8 +18,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
-
-var errNoDelegations = errors.New("no Delegations found: kubectl get delegations -A --show-labels lists them")
 
 var kindPrefix = regexp.MustCompile(`^(dlg|ra|(delegation|remoteagent)s?(\.a2a\.delegation\.dev)?)/`)
 
@@ -142,4 +139,14 @@ func (p *plugin) refreshClaims(ctx context.Context, list ...*v1alpha1.Delegation
 		*d = *state.WithPendingReply(d, all)
 	}
 	return nil
+}
+
+// noDelegationsError returns the error for a selection that must not be empty.
+func (p *plugin) noDelegationsError() error {
+	return fmt.Errorf("no Delegations found: %s lists them", p.suggestListingAll())
+}
+
+// suggestListingAll returns the command that lists the Delegations of all namespaces.
+func (p *plugin) suggestListingAll() string {
+	return p.prompt.Kubectl("get delegations", metav1.NamespaceAll, "-A --show-labels")
 }

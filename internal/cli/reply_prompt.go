@@ -33,7 +33,7 @@ func (p *plugin) askForAnswer(ctx context.Context, q *compose.Question) (forms.A
 
 		hadMoreLines := p.discardInput()
 		if hadMoreLines {
-			p.note("That was more than one line. To send a long reply: kubectl delegation reply NAME - < FILE")
+			p.note("That was more than one line. To send a long reply: %s", p.suggestLongReply())
 			return answer, errNoAnswer
 		}
 

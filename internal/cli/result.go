@@ -137,7 +137,7 @@ func (p *plugin) printWarnings(d *v1alpha1.Delegation) {
 		p.note("warning: %s has the task that the agent already had for messageId %s, and the messages can't be "+
 			"compared. A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
 	}
-	if missing := state.DescribeMissingJobResults(d); missing != "" && record.IsFinished(d) {
+	if missing := state.DescribeMissingJobResults(p.prompt, d); missing != "" && record.IsFinished(d) {
 		p.note("warning: %s: %s", d.Name, missing)
 	}
 }

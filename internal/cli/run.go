@@ -29,6 +29,7 @@ import (
 // plugin holds the state that all commands share. A process runs one command, so common flags have one field each.
 type plugin struct {
 	genericiooptions.IOStreams
+	// prompt builds every command that the plugin suggests. It is set by connect.
 	prompt state.Prompt
 	// hasReadStdin is true once a "-" argument has consumed standard input.
 	hasReadStdin bool
@@ -61,7 +62,8 @@ type plugin struct {
 func Run(
 	ctx context.Context, args []string, flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams,
 ) int {
-	root := command(args, flags, streams)
+	p := newPlugin(flags, streams)
+	root := p.command(args)
 
 	err := root.ExecuteContext(ctx)
 	if err == nil {
@@ -75,14 +77,16 @@ func Run(
 		return int(state.Interrupted)
 	}
 
-	root.PrintErrln("error:", textutil.Clean(explain(err).Error())) // it may quote an agent
+	root.PrintErrln("error:", textutil.Clean(p.explain(err).Error())) // it may quote an agent
 	return int(state.Error)
 }
 
-func command(
-	commandLine []string, flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams,
-) *cobra.Command {
-	p := &plugin{IOStreams: streams, flags: flags, output: genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())}
+func newPlugin(flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *plugin {
+	output := genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())
+	return &plugin{IOStreams: streams, flags: flags, output: output}
+}
+
+func (p *plugin) command(commandLine []string) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "delegation",
 		Short:             "Delegate work to A2A agents",
@@ -99,9 +103,9 @@ func command(
 
 	root.SetArgs(commandLine)
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.SetIn(streams.In)
-	root.SetOut(streams.Out)
-	root.SetErr(streams.ErrOut)
+	root.SetIn(p.In)
+	root.SetOut(p.Out)
+	root.SetErr(p.ErrOut)
 	addGlobalFlags(root, p.flags)
 
 	addGroup(root, "Get started:", p.agent(), p.create(), p.check())

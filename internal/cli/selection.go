@@ -159,12 +159,14 @@ func (p *plugin) narrow(group []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 
 func (p *plugin) warnOfNoMatch() {
 	scope := "namespace " + p.namespace
+	list := p.prompt.Kubectl("get delegations", p.namespace, "--show-labels")
 	if p.allNamespaces {
 		scope = "any namespace"
+		list = p.suggestListingAll()
 	}
 
 	if p.selection.isRestricted() {
-		p.note("warning: no job in %s matches the flags. kubectl get delegations --show-labels lists the jobs", scope)
+		p.note("warning: no job in %s matches the flags. %s lists the jobs", scope, list)
 		return
 	}
 	p.note("No Delegations found in %s.", scope)

@@ -92,7 +92,7 @@ func (p *plugin) ask(ctx context.Context, prompt string) (string, error) {
 		return "", errNoAnswer
 	}
 	if len(line) > maxLineBytes {
-		p.note("The terminal may have cut this long line. To send a long reply: kubectl delegation reply NAME - < FILE")
+		p.note("The terminal may have cut this long line. To send a long reply: %s", p.suggestLongReply())
 		return "", errNoAnswer
 	}
 
@@ -152,4 +152,9 @@ func (p *plugin) askConfirmation(ctx context.Context, question, consequence stri
 	}
 
 	return errors.New(consequence + "; --yes skips the confirmation")
+}
+
+// suggestLongReply returns the command that reads a reply from a file.
+func (p *plugin) suggestLongReply() string {
+	return p.prompt.Kubectl("delegation reply", p.namespace, "NAME - < FILE")
 }

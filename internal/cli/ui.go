@@ -93,7 +93,7 @@ func (u *uiCommand) newLocalHandler(ctx context.Context, host string) (http.Hand
 	}
 
 	namespaces := append([]string{u.namespace}, u.namespaces...)
-	handler, address, err := web.NewLocal(ctx, u.client, u.openBucket(), namespaces, host)
+	handler, address, err := web.NewLocal(ctx, u.client, u.openBucket(), u.prompt, namespaces, host)
 	if err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func (p *plugin) runWatch(ctx context.Context, names []string) error {
 	// An exit code of 0 would tell a script that its jobs have completed.
 	targets = slices.DeleteFunc(targets, func(d *v1alpha1.Delegation) bool { return !p.selection.matchesStateAndAge(d) })
 	if len(targets) == 0 {
-		return errNoDelegations
+		return p.noDelegationsError()
 	}
 
 	w := p.newWatcher(p.Out)
@@ -210,7 +210,7 @@ func (p *plugin) suggestWatch(awaited []*v1alpha1.Delegation) string {
 
 	command := p.prompt.Command("watch", &metav1.ObjectMeta{Namespace: p.namespace})
 	if p.allNamespaces {
-		command = "kubectl delegation watch -A"
+		command = p.prompt.Kubectl("delegation watch", metav1.NamespaceAll, "-A")
 	}
 	if p.selection.labels != "" {
 		command += " -l " + state.QuoteForShell(p.selection.labels)

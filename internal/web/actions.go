@@ -43,7 +43,7 @@ func (v *visit) permittedActions(ctx context.Context, d *v1alpha1.Delegation) []
 	return slices.DeleteFunc(availableActions(d), func(action jobAction) bool {
 		// A dry run consults both RBAC and the admission policies.
 		form := url.Values{"action": {action.Verb}, "seen": {action.Seen}, "force": {"on"}}
-		return apierrors.IsForbidden(takeAction(ctx, client.NewDryRunClient(v.client), d.DeepCopy(), form))
+		return apierrors.IsForbidden(v.takeAction(ctx, client.NewDryRunClient(v.client), d.DeepCopy(), form))
 	})
 }
 
@@ -83,10 +83,10 @@ func (v *visit) submitAction(ctx context.Context, name string) error {
 		return err
 	}
 
-	return takeAction(ctx, v.client, d, v.Request.PostForm)
+	return v.takeAction(ctx, v.client, d, v.Request.PostForm)
 }
 
-func takeAction(ctx context.Context, c client.Client, d *v1alpha1.Delegation, form url.Values) error {
+func (v *visit) takeAction(ctx context.Context, c client.Client, d *v1alpha1.Delegation, form url.Values) error {
 	action := form.Get("action")
 	switch action {
 	case cancelAction:
@@ -94,7 +94,8 @@ func takeAction(ctx context.Context, c client.Client, d *v1alpha1.Delegation, fo
 	case doneAction:
 		return overruleJob(ctx, c, d, form)
 	case retryAction:
-		return retryJob(ctx, c, d, compose.Retry{Failure: form.Get("seen"), Force: form.Has("force")})
+		retry := compose.Retry{Failure: form.Get("seen"), Force: form.Has("force"), Prompt: v.prompt}
+		return retryJob(ctx, c, d, retry)
 	default:
 		return fmt.Errorf("unknown action %q", action)
 	}

@@ -76,7 +76,7 @@ func (v *visit) loadFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 	}
 
 	if len(files) > pageSize {
-		problem := fmt.Sprintf("there are %d in all; use kubectl delegation artifacts", len(files))
+		problem := fmt.Sprintf("there are %d in all; use %s", len(files), v.prompt.Command("artifacts", d))
 		notes = append(notes, file{Name: "More files", Problem: problem})
 		files = files[:pageSize]
 	}
@@ -166,7 +166,7 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 
 	missing := state.DescribeMissingResults(stored)
 	if source == finalResults {
-		missing = state.DescribeMissingJobResults(d)
+		missing = state.DescribeMissingJobResults(v.prompt, d)
 	}
 	if missing != "" {
 		return files, errors.New(missing)

@@ -80,7 +80,7 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 // loadQuestion adds what the user needs to answer the item's open question.
 func (v *visit) loadQuestion(ctx context.Context, it *item) {
 	q := it.Question
-	it.Refusal = cmp.Or(describeRefusal(v.dryRunReply(ctx, *q)), formSizeRefusal(q))
+	it.Refusal = cmp.Or(describeRefusal(v.dryRunReply(ctx, *q)), v.formSizeRefusal(q))
 
 	marked, rows := findEvidence(q.Text, it.Sent)
 	it.Evidence = rows
@@ -103,7 +103,7 @@ func isListOfFields(q *compose.Question) bool {
 }
 
 // formSizeRefusal returns a message if the question's form is too large to display, and "" otherwise.
-func formSizeRefusal(q *compose.Question) string {
+func (v *visit) formSizeRefusal(q *compose.Question) string {
 	controls := 0
 	for _, field := range q.Fields {
 		controls += max(1, len(field.Choices))
@@ -112,7 +112,7 @@ func formSizeRefusal(q *compose.Question) string {
 	if controls <= maxFormControls {
 		return ""
 	}
-	return "The agent's form is too large for this page. Use " + state.Prompt{}.Command("reply", q.Delegation)
+	return "The agent's form is too large for this page. Use " + v.prompt.Command("reply", q.Delegation)
 }
 
 // loadRefinedResults returns the results of the jobs that a message follows up.

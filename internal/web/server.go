@@ -47,8 +47,11 @@ type server struct {
 	bucket *results.Bucket
 	// namespaces are offered to the users who can read them.
 	namespaces []string
-	indexes    indexes
-	templates  *template.Template
+	// prompt builds the suggested commands, which always name their namespace. In a shared web UI it has no flags,
+	// because the server's kubeconfig isn't the user's.
+	prompt    state.Prompt
+	indexes   indexes
+	templates *template.Template
 
 	// renders counts requests instead of bytes, because each page has its own limits.
 	renders *semaphore.Weighted
@@ -63,12 +66,15 @@ type server struct {
 // The URL works only once, because other users of the machine can see a browser's arguments. It redirects to a secret
 // path. A cookie wouldn't be safe, because all ports of a host share it.
 func NewLocal(
-	ctx context.Context, c client.WithWatch, bucket *results.Bucket, namespaces []string, host string,
+	ctx context.Context, c client.WithWatch, bucket *results.Bucket, prompt state.Prompt, namespaces []string,
+	host string,
 ) (http.Handler, string, error) {
+	prompt.Namespace = ""
 	s := &server{
 		connect:    func(string) (client.WithWatch, error) { return c, nil },
 		bucket:     bucket,
 		namespaces: namespaces,
+		prompt:     prompt,
 	}
 
 	// A user without access to this namespace can still choose another one.
@@ -165,7 +171,9 @@ func protect(next http.HandlerFunc) http.Handler {
 }
 
 func (s *server) routes() http.Handler {
-	s.templates = template.Must(template.New("").Funcs(templateFuncs).ParseFS(assets, "templates/*.html"))
+	commandFuncs := template.FuncMap{"kubectl": s.prompt.Kubectl, "nextStep": s.nextStep}
+	templates := template.New("").Funcs(templateFuncs).Funcs(commandFuncs)
+	s.templates = template.Must(templates.ParseFS(assets, "templates/*.html"))
 	s.renders = semaphore.NewWeighted(maxRenders)
 	s.shares = lru.New(maxShares)
 
@@ -235,7 +243,6 @@ var templateFuncs = template.FuncMap{
 	"lostResponse":    screen.DescribeLostResponse,
 	"metadata":        screen.Metadata,
 	"needsCorrection": state.NeedsCorrection,
-	"nextStep":        nextStep,
 	"queue":           describeQueue,
 	"summary":         summaryLine,
 	"quoteReply":      screen.QuoteReply,

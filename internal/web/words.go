@@ -138,8 +138,8 @@ func mirrorsTask(d *v1alpha1.Delegation) bool {
 }
 
 // nextStep returns the step that describe suggests for a Delegation on its own. Its command names the namespace.
-func nextStep(d *v1alpha1.Delegation) state.Step {
-	return state.NextStep(state.Prompt{}, d, nil)
+func (s *server) nextStep(d *v1alpha1.Delegation) state.Step {
+	return state.NextStep(s.prompt, d, nil)
 }
 
 func summaryLine(d *v1alpha1.Delegation) string {

@@ -18,12 +18,12 @@ func IsResultMissing(d *v1alpha1.Delegation) bool {
 }
 
 // DescribeMissingJobResults is like ExplainMissingJobResults, and adds the command that downloads the results.
-func DescribeMissingJobResults(d *v1alpha1.Delegation) string {
+func DescribeMissingJobResults(p Prompt, d *v1alpha1.Delegation) string {
 	text := ExplainMissingJobResults(d)
 	if text == "" || isDoneWithoutResults(d) || !canDownload(d) {
 		return text
 	}
-	return text + ". To get it from the agent: " + Prompt{}.downloadCommand(d)
+	return text + ". To get it from the agent: " + p.downloadCommand(d)
 }
 
 // ExplainMissingJobResults is like DescribeMissingResults. For a job that was marked as done without results, it

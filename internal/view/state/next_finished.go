@@ -44,7 +44,7 @@ func (p Prompt) downloadCommand(d *v1alpha1.Delegation) string {
 
 // rerunCommand returns the command that sends a job's message under a new messageId.
 func (p Prompt) rerunCommand(job *v1alpha1.Delegation) string {
-	return p.kubectl("delegation create", job.Namespace, "NEW-NAME") + " --from " + job.Name
+	return p.Kubectl("delegation create", job.Namespace, "NEW-NAME") + " --from " + job.Name
 }
 
 // ContinuesFromReceipt reports whether a deleted job sent the message, so that d shows that job's task or outcome.

@@ -14,19 +14,19 @@ import (
 // Delegations of its namespace.
 func NextScheduleStep(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1alpha1.Delegation) Step {
 	if s.Status.ObservedGeneration != s.Generation {
-		return Step{"If no manager responds, find out why", p.kubectl("delegation check", s.Namespace, "")}
+		return Step{"If no manager responds, find out why", p.Kubectl("delegation check", s.Namespace, "")}
 	}
 
 	reason := v1alpha1.ReadyReason(s.Status.Conditions)
 	if reason == v1alpha1.ReasonInvalidSpec || reason == v1alpha1.ReasonObjectNotFound {
-		return Step{"Correct the schedule", p.kubectl("edit delegationschedule", s.Namespace, s.Name)}
+		return Step{"Correct the schedule", p.Kubectl("edit delegationschedule", s.Namespace, s.Name)}
 	}
 
 	if run := runToActOn(runs, reason); run != nil {
 		return NextStep(p, run, all)
 	}
 	if s.Spec.Suspend {
-		return Step{"Resume the schedule", p.kubectl("patch delegationschedule", s.Namespace, s.Name) + resumeFlags}
+		return Step{"Resume the schedule", p.Kubectl("patch delegationschedule", s.Namespace, s.Name) + resumeFlags}
 	}
 	if reason == v1alpha1.ReasonClockSkew || reason == v1alpha1.ReasonWriteRefused {
 		return Step{} // the remedy depends on the cause, which the condition gives
@@ -35,7 +35,7 @@ func NextScheduleStep(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1a
 		return NextStep(p, runs[0], all)
 	}
 
-	create := p.kubectl("delegation create", s.Namespace, "") + " --from-schedule " + s.Name
+	create := p.Kubectl("delegation create", s.Namespace, "") + " --from-schedule " + s.Name
 	return Step{"To test the schedule, start an extra run", create}
 }
 

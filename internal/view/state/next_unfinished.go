@@ -85,7 +85,7 @@ func (p Prompt) cancelingStep(d *v1alpha1.Delegation) Step {
 
 func (p Prompt) missingObjectStep(d *v1alpha1.Delegation) Step {
 	if d.Status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForAgent {
-		return Step{"Check that the agent exists and is ready", p.kubectl("delegation agent list", d.Namespace, "")}
+		return Step{"Check that the agent exists and is ready", p.Kubectl("delegation agent list", d.Namespace, "")}
 	}
 	return Step{"Provide what is missing, and then follow the progress", p.Command("watch", d)}
 }
@@ -106,7 +106,7 @@ func (p Prompt) journalStep(d *v1alpha1.Delegation) Step {
 		return p.endStep(d, "If an administrator can't undo the cause")
 	}
 
-	removal := p.kubectl("annotate delegation", d.Namespace, d.Name) + " " + v1alpha1.JournalAnnotation + "-"
+	removal := p.Kubectl("annotate delegation", d.Namespace, d.Name) + " " + v1alpha1.JournalAnnotation + "-"
 	return Step{"If the journal can't be restored, have an administrator remove it", removal}
 }
 
@@ -185,7 +185,7 @@ func (p Prompt) resumeStep(d *v1alpha1.Delegation) Step {
 		return p.agentStep(d, "resume", "set --suspend=false")
 	}
 
-	return Step{"Resume the Delegation", p.kubectl("patch delegation", d.Namespace, d.Name) + resumeFlags}
+	return Step{"Resume the Delegation", p.Kubectl("patch delegation", d.Namespace, d.Name) + resumeFlags}
 }
 
 // agentStep returns a step on d's RemoteAgent. A tenant usually has no access to an agent in another namespace.
@@ -196,5 +196,5 @@ func (p Prompt) agentStep(d *v1alpha1.Delegation, action, subcommand string) Ste
 	}
 
 	advice := fmt.Sprintf("To let the job continue, %s the agent", action)
-	return Step{advice, p.kubectl("delegation agent "+subcommand, agent.Namespace, agent.Name)}
+	return Step{advice, p.Kubectl("delegation agent "+subcommand, agent.Namespace, agent.Name)}
 }
