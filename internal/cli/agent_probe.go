@@ -15,7 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
 
-// defaultProbeTimeout is how long the probe waits for each response or question.
+// defaultProbeTimeout is how long the probe waits for each response, question or task.
 const defaultProbeTimeout = 30 * time.Second
 
 // probeCommand is kubectl delegation agent probe.
@@ -32,7 +32,8 @@ func (p *plugin) probeAgent() *cobra.Command {
 		Short: "Test whether an agent deduplicates, by sending a harmless message twice",
 		Long: `Send one harmless message twice with the same messageId, and report what happens after a lost response,
 and what to do next. If the agent deduplicates and asks a question in plain text, the probe replies no, twice.
-It cancels its tasks afterwards.
+It waits for its tasks, and cancels only one that asks or outlasts --timeout.
+It fails if the agent accepts neither message, or its task can't be polled. A task that fails causes a warning.
 One trial isn't a guarantee: confirm the findings with the agent's owner.
 
 The RemoteAgent must be ready. The probe reads its credentials with your permissions, and connects from this machine
@@ -50,7 +51,7 @@ holds its response. -o yaml prints the patch that --apply would make, and the ve
 	c.Flags().StringVar(&t.options.QuestionText, "text", "",
 		"a harmless message that makes the agent ask a question, to test replies; it is sent once")
 	c.Flags().DurationVar(&t.options.Timeout, "timeout", defaultProbeTimeout,
-		"how long to wait for each response or question")
+		"how long to wait for each response, question or task")
 	p.bindReport(c)
 	return c
 }
@@ -73,11 +74,14 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 	defer agent.Close()
 
 	err = trial.Run(ctx, agent)
-	t.cancelTasks(context.WithoutCancel(ctx), trial) // also after an interrupt
+	t.cleanUp(context.WithoutCancel(ctx), trial) // also after an interrupt
 	if err != nil {
 		return err
 	}
 
+	if warning := trial.Warning(); warning != "" {
+		t.note("warning: %s", warning)
+	}
 	return t.report(ctx, ra, trial.Verdict())
 }
 
@@ -89,15 +93,15 @@ func (t *probeCommand) plan(trial *probe.Trial) []string {
 	return trial.Plan()
 }
 
-// cancelTasks cancels the tasks of a trial, and names those that may still run. With -o wide, it names all.
-func (t *probeCommand) cancelTasks(ctx context.Context, trial *probe.Trial) {
+// cleanUp cancels the tasks that need it, and names those that may still run. With -o wide, it names all.
+func (t *probeCommand) cleanUp(ctx context.Context, trial *probe.Trial) {
 	ids := trial.TaskIDs()
 	if len(ids) == 0 {
 		t.note("The agent reported no task for message %s.", trial.MessageID())
 	}
 
 	for _, id := range ids {
-		outcome, ended := trial.CancelTask(ctx, id)
+		outcome, ended := trial.CleanUp(ctx, id)
 		if !ended || t.wide {
 			t.note("Task %s was created; %s.", screen.Line(id, 200), outcome)
 		}

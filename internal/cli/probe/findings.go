@@ -43,6 +43,16 @@ func isInOtherContext(task *wire.Task, contextID string) bool {
 	return wire.NormalizeContextID(task.ContextID) != wire.NormalizeContextID(contextID)
 }
 
+// harmlessTask returns the task in the first response that had one, or nil.
+func (e evidence) harmlessTask() *wire.Task {
+	return cmp.Or(e.first.Task, e.second.Task)
+}
+
+// respondsWithoutTask reports whether the agent has returned a Message instead of a task.
+func (e evidence) respondsWithoutTask() bool {
+	return e.first.DirectMessage != nil || e.second.DirectMessage != nil
+}
+
 // isListingRefused also counts a 401, since the agent has accepted a message with the same credentials.
 func (e evidence) isListingRefused() bool {
 	return e.lookup.Outcome == wire.Refused || e.lookup.Outcome == wire.Unauthorized
@@ -89,7 +99,7 @@ func assessDeduplication(e evidence) finding {
 		return finding{no, "the task had ended, and resending the message restarted it"}
 	case hasBoth:
 		return finding{yes, "both attempts returned the same task; concurrent attempts weren't tested"}
-	case e.first.DirectMessage != nil || e.second.DirectMessage != nil:
+	case e.respondsWithoutTask():
 		return finding{unclear, "the agent responds without a task, so there are no task ids to compare"}
 	case first == nil && second != nil:
 		return finding{unclear, "there was no usable response to the first attempt: " + screen.CallResult(e.first)}
@@ -127,7 +137,7 @@ func assessHistory(e evidence) finding {
 }
 
 func assessContext(e evidence) finding {
-	task := cmp.Or(e.first.Task, e.second.Task)
+	task := e.harmlessTask()
 	refusal := e.contextRefusal
 	accepted := e.first.Outcome == wire.Accepted || task != nil
 

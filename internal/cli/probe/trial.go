@@ -9,13 +9,11 @@
 package probe
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/google/uuid"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -27,13 +25,14 @@ import (
 )
 
 const (
-	messageText = "This is a test of the connection, sent by kubectl delegation agent probe. " +
-		"Please do nothing; the task will be canceled."
-	replyText = "No. This is only a test; do nothing."
+	messageText = "This is a test of the connection, sent by kubectl delegation agent probe. Please do nothing."
+	replyText   = "No. This is only a test; do nothing."
 	// clockSkew is how far the agent's clock may be behind, as for the operator.
 	clockSkew = 5 * time.Minute
-	// pollInterval is the time between polls of a task that may ask a question.
+	// pollInterval is the time between polls of a task.
 	pollInterval = 250 * time.Millisecond
+	// quoteColumns limits a quote of the agent.
+	quoteColumns = 200
 )
 
 // retryBackoff repeats lookups and cancellations. Some agents list a task late, or can't cancel it while it starts.
@@ -45,22 +44,22 @@ type Trial struct {
 	agent   *v1alpha1.RemoteAgent
 	options Options
 	client  *agentclient.Client
-	// tasks holds the IDs of all tasks that the probe has created.
-	tasks sets.Set[string]
+	// tasks holds all tasks that the probe has created, by ID.
+	tasks map[string]*startedTask
 }
 
 // Options configure a trial.
 type Options struct {
 	// QuestionText is a message that makes the agent ask a question; empty for none.
 	QuestionText string
-	// Timeout is how long the trial waits for each response or question. It must be positive.
+	// Timeout is how long the trial waits for each response, question or task. It must be positive.
 	Timeout time.Duration
 }
 
 // NewTrial prepares a trial, and sends nothing. Its ids have the same form as the operator's, because some agents
 // accept no others.
 func NewTrial(ra *v1alpha1.RemoteAgent, options Options) *Trial {
-	t := &Trial{agent: ra, options: options, tasks: sets.New[string]()}
+	t := &Trial{agent: ra, options: options, tasks: map[string]*startedTask{}}
 	t.messageID = uuid.NewString()
 	t.contextID = record.GenerateContextID(ra.Namespace, t.messageID)
 	return t
@@ -80,12 +79,13 @@ func (t *Trial) Plan() []string {
 
 	return append(lines,
 		"A question in plain text may get this reply: "+replyText,
-		"The agent may start a few tasks. The probe tries to cancel them afterwards.",
+		"The agent may start a few tasks. The probe waits for them, and cancels one that asks or outlasts --timeout.",
 	)
 }
 
-// Run sends the harmless message twice, looks it up, and tests replies. client must be connected to the endpoint in the
-// RemoteAgent's status. Run leaves its tasks for the caller to cancel, also after an error.
+// Run sends the harmless message twice, looks it up, tests replies, and waits for its tasks. It fails if the agent
+// can't do a job. client must be connected to the endpoint in the RemoteAgent's status. The caller must call CleanUp
+// for each task, also after an error.
 func (t *Trial) Run(ctx context.Context, client *agentclient.Client) error {
 	t.client = client.With(agentclient.CallOptions{Session: record.GenerateSession(t.agent.Namespace, t.contextID)})
 	t.canList = agentclient.CanListTasks(*t.agent.Status.Endpoint)
@@ -101,7 +101,10 @@ func (t *Trial) Run(ctx context.Context, client *agentclient.Client) error {
 	t.second = t.sendCopy(ctx)
 	t.secondTook = time.Since(began)
 
-	if task := cmp.Or(t.first.Task, t.second.Task); task != nil {
+	if err := t.requireAcceptance(); err != nil {
+		return err
+	}
+	if task := t.harmlessTask(); task != nil {
 		t.poll = t.getTask(ctx, task.ID)
 	}
 	if t.canList {
@@ -112,7 +115,55 @@ func (t *Trial) Run(ctx context.Context, client *agentclient.Client) error {
 	if assessDeduplication(t.evidence).answer == yes {
 		t.replies = t.testReplies(ctx)
 	}
-	return ctx.Err()
+
+	t.awaitTasks(ctx)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return t.requirePolling()
+}
+
+// requireAcceptance fails unless the agent has accepted a copy of the harmless message.
+func (t *Trial) requireAcceptance() error {
+	if t.first.Outcome == wire.Accepted || t.second.Outcome == wire.Accepted {
+		return nil
+	}
+
+	if t.first.Code == wire.CodeTimeout {
+		return errors.New("the agent didn't respond within --timeout. Raise it if the agent responds only when " +
+			"it is done. " + adviseResponseTime(t.agent))
+	}
+	return errors.New("the agent accepted neither copy of the message: " + screen.CallResult(t.first))
+}
+
+// requirePolling fails if the operator couldn't follow the harmless task. A task that has ended in the response needs
+// no poll.
+func (t *Trial) requirePolling() error {
+	task := t.harmlessTask()
+	if task == nil || task.State.Terminal() || t.track(task.ID).polled {
+		return nil
+	}
+	return errors.New("the agent accepted the message, but its task can't be polled: " + screen.CallResult(t.poll))
+}
+
+// Warning reports that the harmless task has failed, and is empty otherwise. A failure is no error, since the agent
+// may need other input.
+func (t *Trial) Warning() string {
+	started := t.harmlessTask()
+	if started == nil {
+		return ""
+	}
+
+	task := t.track(started.ID).latest
+	if task.State != v1alpha1.TaskStateFailed && task.State != v1alpha1.TaskStateRejected {
+		return ""
+	}
+
+	warning := "the probe's task ended as " + string(task.State) + ", so jobs may fail too"
+	if task.Message != "" {
+		warning += ". The agent said: " + screen.Line(task.Message, quoteColumns)
+	}
+	return warning
 }
 
 // sendFirstCopy sends the harmless message. If the agent doesn't accept the contextId, it starts over without one.
@@ -142,9 +193,11 @@ func (t *Trial) call(ctx context.Context, f func(context.Context) wire.Result) w
 	defer cancel()
 
 	result := f(ctx)
-	t.tasks.Insert(result.OtherTaskIDs...)
+	for _, id := range result.OtherTaskIDs {
+		t.track(id)
+	}
 	if result.Task != nil && result.Task.ID != "" {
-		t.tasks.Insert(result.Task.ID)
+		t.track(result.Task.ID).latest = *result.Task
 	}
 	return result
 }
@@ -166,7 +219,11 @@ func (t *Trial) send(ctx context.Context, to record.Envelope, text string) wire.
 }
 
 func (t *Trial) getTask(ctx context.Context, id string) wire.Result {
-	return t.call(ctx, func(ctx context.Context) wire.Result { return t.client.GetTask(ctx, id) })
+	result := t.call(ctx, func(ctx context.Context) wire.Result { return t.client.GetTask(ctx, id) })
+	if result.Outcome == wire.Accepted {
+		t.track(id).polled = true
+	}
+	return result
 }
 
 // lookUp searches as the operator would after a lost response: in the contextId that was sent, or else by time.
@@ -178,6 +235,6 @@ func (t *Trial) lookUp(ctx context.Context) {
 
 	_ = wait.ExponentialBackoffWithContext(ctx, retryBackoff, func(context.Context) (bool, error) {
 		t.lookup = t.call(ctx, func(ctx context.Context) wire.Result { return t.client.FindTask(ctx, query) })
-		return t.lookup.Outcome != wire.Absent || t.tasks.Len() == 0, nil
+		return t.lookup.Outcome != wire.Absent || len(t.tasks) == 0, nil
 	})
 }

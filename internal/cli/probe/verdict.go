@@ -109,6 +109,8 @@ func (v *Verdict) nextStep(prompt state.Prompt, questionText string) string {
 		return "send a job. The contract needs no change, because the card promises deduplication."
 	case v.agent.Spec.Contract.Deduplication != nil && !v.settings.resends:
 		return "if the agent now deduplicates, remove spec.contract.deduplication, which overrides its card, and probe again."
+	case v.respondsWithoutTask() && !v.settings.resends:
+		return "to let the operator resend, " + adviseDeduplication(v.agent)
 	case assessDeduplication(v.evidence).answer == unclear:
 		return "ask the agent's owner whether it deduplicates by messageId. If so, record that: " + recordPromise
 	case v.settings.resends:

@@ -51,6 +51,14 @@ func TestVerdictDescribesTheSettingsInForce(t *testing.T) {
 			wantRecovery: "tries to look the task up",
 			wantNext:     "remove spec.contract.deduplication",
 		},
+		"an agent that responds without a task needs the proxy": {
+			given: func(v *Verdict) {
+				v.evidence = evidence{first: directResponse(), second: directResponse()}
+				v.agent.Status.Endpoint = &v1alpha1.AgentInterface{}
+			},
+			wantRecovery: "becomes Unknown",
+			wantNext:     "put dedup-proxy in front",
+		},
 		"a lookup that is turned off finds nothing": {
 			given:        func(v *Verdict) { v.settings.lookup = v1alpha1.LookupNone },
 			wantRecovery: "becomes Unknown",

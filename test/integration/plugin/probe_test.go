@@ -298,7 +298,110 @@ func TestProbeNamesAttemptTimeoutIfNoResponseComes(t *testing.T) {
 
 	ran := s.Plugin("", "agent", "probe", harness.AgentName, "--yes", "--timeout=2s", "-o", "wide")
 
-	expectReport(t, ran, "responds before it is done no a response didn't come", "spec.delivery.attemptTimeout")
+	requireExitCode(t, ran, exitError)
+	assert.Contains(t, "stderr", ran.Stderr, "didn't respond within --timeout", "spec.delivery.attemptTimeout")
+}
+
+func TestProbeFailsOnlyIfTheAgentCannotDoAJob(t *testing.T) {
+	t.Parallel()
+	shared := cluster.Space(t)
+	shared.StartManager()
+	serverError := harness.RPCResponse{Status: http.StatusInternalServerError}
+	taskIn := func(state v1alpha1.TaskState) harness.RPCResponse {
+		return harness.RPCResponse{Result: map[string]any{"id": "task", "status": map[string]any{"state": state}}}
+	}
+
+	tests := map[string]struct {
+		send       harness.RPCResponse
+		poll       harness.RPCResponse
+		wantCode   int
+		wantOutput string
+	}{
+		"an agent that accepts neither message is an error": {
+			send:       serverError,
+			wantCode:   exitError,
+			wantOutput: "error: the agent accepted neither copy",
+		},
+		"a task that can't be polled is an error": {
+			send:       taskIn(v1alpha1.TaskStateWorking),
+			poll:       serverError,
+			wantCode:   exitError,
+			wantOutput: "its task can't be polled",
+		},
+		"a task that has ended in the response needs no poll": {
+			send:       taskIn(v1alpha1.TaskStateCompleted),
+			poll:       serverError,
+			wantCode:   exitSuccess,
+			wantOutput: "After a lost response",
+		},
+		"a task that fails is a warning": {
+			send:       taskIn(v1alpha1.TaskStateWorking),
+			poll:       taskIn(v1alpha1.TaskStateFailed),
+			wantCode:   exitSuccess,
+			wantOutput: "warning: the probe's task ended as TASK_STATE_FAILED",
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := shared.In(t)
+			url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
+				if call.Method == "SendMessage" {
+					return tc.send
+				}
+				return tc.poll
+			})
+			agentName := "agent-" + uuid.NewString()[:8]
+			createConfiguredAgent(s, s.RemoteAgent("").Endpoint(url).Named(agentName).Build())
+
+			expectOutput(t, s, "agent probe --yes --timeout=3s "+agentName, tc.wantCode, tc.wantOutput)
+		})
+	}
+}
+
+func TestProbeCancelsOnlyATaskThatWouldNotEnd(t *testing.T) {
+	t.Parallel()
+	shared := cluster.Space(t)
+	shared.StartManager()
+
+	tests := map[string]struct {
+		script    string
+		timeout   string
+		wantState a2a.TaskState
+	}{
+		"a task that works is awaited": {
+			script:    "work=2s",
+			timeout:   "1m",
+			wantState: a2a.TaskStateCompleted,
+		},
+		"a task that asks is canceled": {
+			script:    "ask=What?",
+			timeout:   "1h",
+			wantState: a2a.TaskStateCanceled,
+		},
+		"a task that outlasts the timeout is canceled": {
+			script:    "hold",
+			timeout:   "3s",
+			wantState: a2a.TaskStateCanceled,
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := shared.In(t)
+			agent := harness.StartScriptedAgent(t, harness.Switches{Script: tc.script})
+			agentName := "agent-" + uuid.NewString()[:8]
+			createConfiguredAgent(s, s.RemoteAgent(agent.URL).Named(agentName).Build())
+
+			requireOutput(t, s, "agent probe --yes --timeout="+tc.timeout+" "+agentName, exitSuccess)
+
+			tasks := agent.Ledger().Tasks
+			assert.Equal(t, "number of tasks", len(tasks), 2)
+			for _, task := range tasks {
+				assert.Equal(t, "state of "+task.ID, task.State, tc.wantState)
+			}
+		})
+	}
 }
 
 func TestProbeSendsAndAppliesNothingWithoutConsent(t *testing.T) {
@@ -360,6 +463,7 @@ func TestProbeUnderstandsAgentsOnTheSDK(t *testing.T) {
 		agent      string
 		start      func(testing.TB, harness.Answer) string
 		answer     harness.Answer
+		wantCode   int
 		wantOutput string
 	}{
 		"a message is no task": {
@@ -380,11 +484,12 @@ func TestProbeUnderstandsAgentsOnTheSDK(t *testing.T) {
 			answer:     harness.AnswerCompletedTask,
 			wantOutput: "dedup-proxy doesn't speak gRPC",
 		},
-		"a task in the agent's own context leaves the contextId unclear": {
+		"a task in the agent's own context is an error, because the SDK fails each message": {
 			agent:      "renames",
 			start:      harness.StartInstantAgent,
 			answer:     answerInOwnContext,
-			wantOutput: "takes the client's contextId unclear",
+			wantCode:   exitError,
+			wantOutput: "context IDs don't match",
 		},
 	}
 	for name, tc := range tests {
@@ -392,7 +497,7 @@ func TestProbeUnderstandsAgentsOnTheSDK(t *testing.T) {
 			s := s.In(t)
 			createConfiguredAgent(s, s.RemoteAgent(tc.start(t, tc.answer)).Named(tc.agent).Build())
 
-			expectOutput(t, s, "agent probe --yes --apply -o wide "+tc.agent, exitSuccess, tc.wantOutput)
+			expectOutput(t, s, "agent probe --yes --apply -o wide "+tc.agent, tc.wantCode, tc.wantOutput)
 		})
 	}
 }
