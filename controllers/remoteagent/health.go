@@ -85,6 +85,12 @@ func setObservedLimitations(status, old *v1alpha1.RemoteAgentStatus, health agen
 			", so jobs will probably fail. Correct the version and the URL in its card, or set them in spec.interfaces",
 	})
 
+	setLimitation(status, old, health.PassesPings, v1alpha1.Limitation{
+		Reason: v1alpha1.LimitationPingFailed,
+		Message: "the agent responded with a server error when asked for a task that doesn't exist, so jobs may fail. " +
+			"Some healthy agents do that too; probe the agent to find out",
+	})
+
 	if agentclient.CanListTasks(*status.Endpoint) {
 		setLimitation(status, old, health.ListsTasks, v1alpha1.Limitation{
 			Reason: v1alpha1.LimitationNoTaskListing,

@@ -44,6 +44,9 @@ type Health struct {
 	// SpeaksProtocol is false if the agent didn't know the method or the version of the latest ping that it responded to.
 	// It is nil before the first.
 	SpeaksProtocol *bool
+	// PassesPings is false if the latest ping got a server error that doesn't count as an outage. It is nil before the
+	// first response to a ping.
+	PassesPings *bool
 
 	generation int64
 	// unreachable is true if the latest call got no response.
@@ -192,6 +195,7 @@ func (h *Health) observeResponse(writer conditions.Writer, operation wire.Operat
 	h.observeListing(operation, result)
 	if operation == wire.Ping {
 		h.SpeaksProtocol = new(result.Code != wire.CodeMethodNotFound && result.Code != wire.CodeVersionNotSupported)
+		h.PassesPings = new(!result.IsServerError())
 	}
 
 	// Some agents respond to every ping with an error. Without a job, nothing else would show that a new token works.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -175,11 +176,15 @@ func (a *agentConnection) requireReady(ra *v1alpha1.RemoteAgent) error {
 	return exitError(state.Blocked)
 }
 
-// warnIfJobsWouldFail prints the limitations that keep a ready agent from running an ordinary job.
+// severeLimitations may keep a ready agent from running an ordinary job.
+var severeLimitations = []v1alpha1.LimitationReason{
+	v1alpha1.LimitationProtocolMismatch, v1alpha1.LimitationExtensionRequired, v1alpha1.LimitationPingFailed,
+}
+
+// warnIfJobsWouldFail prints an agent's severe limitations.
 func (a *agentConnection) warnIfJobsWouldFail(ra *v1alpha1.RemoteAgent) {
 	for _, limitation := range ra.Status.Limitations {
-		reason := limitation.Reason
-		if reason == v1alpha1.LimitationProtocolMismatch || reason == v1alpha1.LimitationExtensionRequired {
+		if slices.Contains(severeLimitations, limitation.Reason) {
 			a.note("warning: %s", limitation.Message)
 		}
 	}

@@ -88,6 +88,12 @@ func TestAgentAddReportsOnlyWhatItHasObserved(t *testing.T) {
 
 		expectOutput(t, s.In(t), "agent add mislabeled "+url, exitSuccess, "warning:", "jobs will probably fail")
 	})
+
+	t.Run("an agent that responds to the ping with a server error gets a warning", func(t *testing.T) {
+		url := harness.StartAgent(t, "--status-for=GetTask:500:-1").URL
+
+		expectOutput(t, s.In(t), "agent add broken "+url, exitSuccess, "warning: the agent responded with a server error")
+	})
 }
 
 func TestAgentAddPrintsAManifestForGit(t *testing.T) {
