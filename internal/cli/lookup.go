@@ -19,7 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-var kindPrefix = regexp.MustCompile(`^(dlg|ra|(delegation|remoteagent)s?(\.a2a\.delegation\.dev)?)/`)
+var kindPrefix = regexp.MustCompile(`^(dlg|(delegation|remoteagent)s?(\.a2a\.delegation\.dev)?)/`)
 
 // trimKind returns the name in an argument such as delegation/NAME, dlg/NAME or NAME.
 func trimKind(arg string) string { return kindPrefix.ReplaceAllString(arg, "") }

@@ -580,7 +580,8 @@ spec:
                         description: |-
                           refines names earlier jobs that this job follows up. The message waits until they have finished, whether or not
                           they succeeded. It then starts a new task in the context of the first job in the list, and refers to the tasks of
-                          all of them in referenceTaskIds. If one of them is canceled, this job is Rejected. The list is immutable.
+                          all of them in referenceTaskIds. A job that the agent answered without a task has only its context.
+                          If one of them is canceled, this job is Rejected. The list is immutable.
                         items:
                           description: DelegationReference names a Delegation in the
                             same namespace.
