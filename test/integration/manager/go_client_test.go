@@ -43,7 +43,7 @@ func TestGoClientExample(t *testing.T) {
 		}
 	})
 
-	for name, size := range map[string]int{"long": 10_000, "chunked": 1_500_000} {
+	for name, size := range map[string]int{"long": 10_000, "chunked": 2 << 20} {
 		t.Run("prints all of a "+name+" result", func(t *testing.T) {
 			got, err := submit(t, name, fmt.Sprint("size=", size), "result")
 
