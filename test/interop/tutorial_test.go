@@ -6,6 +6,9 @@ package interop
 import (
 	"context"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,10 +41,32 @@ func TestPythonTutorial(t *testing.T) {
 		`…"author":"orders:anna"`+"\n"+`…"jobAuthor":"system:serviceaccount:shop:orders"`,
 	)
 
-	r.term.Paste("kubectl delegation agent add scripted " + harness.StartScriptedAgent(t, harness.Switches{}).URL)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	r.term.Paste("kubectl delegation agent add scripted " + agent.URL)
+	r.term.Paste("export FAULTS_URL=" + serveFaults(t, r.controlPlane, agent))
 	r.term.Paste("PYTHONPATH=.local " + servicePython + " test/interop/python/delegations_test.py --verbose")
 
 	r.follow(steps[cleanUp:])
+}
+
+// serveFaults returns a URL at which the client's tests cause faults. A response means that the fault is over.
+func serveFaults(t *testing.T, controlPlane controlplane.Options, agent *harness.ScriptedAgent) string {
+	controlPlane.Out = io.Discard
+
+	mux := http.NewServeMux()
+	mux.HandleFunc("/forget-tasks", func(http.ResponseWriter, *http.Request) { agent.Forget() })
+	mux.HandleFunc("/restart-api-server", func(_ http.ResponseWriter, r *http.Request) {
+		if err := controlPlane.Stop(r.Context(), "kube-apiserver"); err != nil {
+			t.Errorf("killing the API server: %v", err)
+		}
+		if err := controlplane.Up(r.Context(), controlPlane); err != nil {
+			t.Errorf("restarting the API server: %v", err)
+		}
+	})
+
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	return server.URL
 }
 
 // servicePython runs Python with the token of the service's ServiceAccount.
@@ -53,9 +78,10 @@ const writeServiceKubeconfig = `cp "$KUBECONFIG" .local/service.kubeconfig
 
 // tutorial is a running demo, and the terminal of its user.
 type tutorial struct {
-	space      *harness.Space
-	term       *harness.Terminal
-	managerLog string
+	space        *harness.Space
+	term         *harness.Terminal
+	controlPlane controlplane.Options
+	managerLog   string
 }
 
 // startTutorial does what make demo and pip do for a user.
@@ -77,7 +103,12 @@ func startTutorial(t *testing.T) *tutorial {
 		term.Paste(fmt.Sprintf("ln -s %q .local/%s", strings.TrimSuffix(pythonOf(t, directory), "/bin/python"), name))
 	}
 
-	return &tutorial{space: s, term: term, managerLog: filepath.Join(demo.StateDir, "manager.log")}
+	return &tutorial{
+		space:        s,
+		term:         term,
+		controlPlane: demo.Cluster,
+		managerLog:   filepath.Join(demo.StateDir, "manager.log"),
+	}
 }
 
 func startDemo(t *testing.T) play.Options {

@@ -3,14 +3,19 @@
 
 """Tests examples/python-service/delegations.py. TestPythonTutorial runs this file with the roles of docs/python.md.
 
-The agent "clerk" is the ADK example, and "scripted" is the harness's ScriptedAgent.
+The agent "clerk" is the ADK example, and "scripted" is the harness's ScriptedAgent. FAULTS_URL serves the faults
+that only the Go test can cause.
 """
 
 import asyncio
+import contextlib
+import itertools
 import json
 import os
 import subprocess
 import unittest
+from unittest import mock
+from urllib.parse import urlsplit
 from urllib.request import urlopen
 
 from delegations import ContentMissing, Delegations, KeyInUse, Unsuccessful
@@ -18,6 +23,8 @@ from kubernetes.aio import client, config
 
 ANNA = "orders:anna"
 BEN = "orders:ben"
+SERVICE = "system:serviceaccount:shop:orders"
+PATIENCE_SECONDS = 90
 
 
 def count(order, event):
@@ -25,8 +32,14 @@ def count(order, event):
         return json.load(response).get(event, 0)
 
 
-def kubectl_as_admin(*args):
-    return subprocess.check_output(["kubectl", "--kubeconfig=.local/kubeconfig", *args], text=True)
+def kubectl_as_admin(*args, stdin=None):
+    return subprocess.check_output(["kubectl", "--kubeconfig=.local/kubeconfig", *args], input=stdin, text=True)
+
+
+def create_job_without_store(name, script):
+    spec = {"agentRef": {"name": "scripted"}, "message": {"parts": [{"text": script}]}, "output": {"store": "None"}}
+    job = {"apiVersion": "a2a.delegation.dev/v1alpha1", "kind": "Delegation", "metadata": {"name": name}, "spec": spec}
+    kubectl_as_admin("create", "--filename=-", stdin=json.dumps(job))
 
 
 def config_map_ref(job, artifact):
@@ -47,11 +60,95 @@ def prevent_self_approval(agent, is_on):
     kubectl_as_admin("wait", "remoteagent", agent, f"--for=jsonpath={{.status.observedGeneration}}={generation}")
 
 
+async def eventually(is_true):
+    async with asyncio.timeout(PATIENCE_SECONDS):
+        while not await asyncio.to_thread(is_true):
+            await asyncio.sleep(0.1)
+
+
+def may_get_config_maps():
+    try:
+        kubectl_as_admin("auth", "can-i", "get", "configmaps", f"--as={SERVICE}")
+    except subprocess.CalledProcessError:
+        return False
+    return True
+
+
+@contextlib.asynccontextmanager
+async def config_maps_forbidden():
+    kubectl_as_admin("delete", "role", "read-results")
+    try:
+        await eventually(lambda: not may_get_config_maps())
+        yield
+    finally:
+        kubectl_as_admin("create", "role", "read-results", "--verb=get", "--resource=configmaps")
+        await eventually(may_get_config_maps)
+
+
+async def cause(fault):
+    response = await asyncio.to_thread(urlopen, f"{os.environ['FAULTS_URL']}/{fault}")
+    response.close()
+
+
+@contextlib.asynccontextmanager
+async def silent_connections(number):
+    """Yields a client whose first connections get no response. The later ones reach the API server."""
+    configuration = client.Configuration.get_default_copy()
+    target = urlsplit(configuration.host)
+    connections = itertools.count(1)
+
+    async def pipe(reader, writer):
+        with contextlib.closing(writer), contextlib.suppress(ConnectionError):
+            while data := await reader.read(65536):
+                writer.write(data)
+
+    async def serve(reader, writer):
+        with contextlib.closing(writer), contextlib.suppress(ConnectionError):
+            if next(connections) <= number:
+                await reader.read()
+                return
+            server_reader, server_writer = await asyncio.open_connection(target.hostname, target.port)
+            await asyncio.gather(pipe(reader, server_writer), pipe(server_reader, writer))
+
+    with contextlib.closing(await asyncio.start_server(serve, "127.0.0.1")) as relay:
+        configuration.host = f"https://{target.hostname}:{relay.sockets[0].getsockname()[1]}"
+        async with client.ApiClient(configuration) as api:
+            yield Delegations(api, "shop")
+
+
 class DelegationsTest(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
         asyncio.get_running_loop().set_debug(False)
         await config.load_config()
-        self.jobs = Delegations(await self.enterAsyncContext(client.ApiClient()), "shop")
+        self.api = await self.enterAsyncContext(client.ApiClient())
+        self.jobs = Delegations(self.api, "shop")
+
+    def replace_responses(self, method, resource, errors):
+        """Lets the next requests for a resource reach the API server, but end with the errors."""
+        call_api = self.api.call_api
+
+        async def call(request_method, url, *args, **kwargs):
+            response = await call_api(request_method, url, *args, **kwargs)
+            if errors and request_method == method and f"/{resource}" in url:
+                await response.read()
+                raise errors.pop(0)
+            return response
+
+        self.enterContext(mock.patch.object(self.api, "call_api", call))
+
+    async def start_pending_approval(self, question):
+        """Returns a running call of approve, whose reply is suspended."""
+        call_api = self.api.call_api
+
+        async def call(method, url, headers, body, *args, **kwargs):
+            if body:
+                body["spec"]["suspend"] = True
+            return await call_api(method, url, headers, body, *args, **kwargs)
+
+        with mock.patch.object(self.api, "call_api", call):
+            approval = asyncio.create_task(self.jobs.approve(question.job, question.digest, user=ANNA))
+            await eventually(lambda: replies_to(question.job))
+        return approval
 
     async def question_of(self, job):
         return next((question for question in await self.jobs.questions() if question.job == job), None)
@@ -108,6 +205,25 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
 
         await self.assert_unsuccessful("MessageIDInUse", self.jobs.result(job))
 
+    async def test_a_deleted_job_is_not_found(self):
+        question = await self.ask("gone ask=Pay?", agent="scripted")
+
+        kubectl_as_admin("delete", "delegation", question.job)
+
+        await self.assert_unsuccessful("NotFound", self.jobs.wait(question.job))
+        await self.assert_unsuccessful("NotFound", self.jobs.result(question.job))
+        await self.assert_unsuccessful("NotFound", self.jobs.approve(question.job, question.digest, user=ANNA))
+
+    async def test_a_pending_approval_stops_waiting_for_a_deleted_job(self):
+        question = await self.ask("orphan ask=Pay?", agent="scripted")
+        approval = await self.start_pending_approval(question)
+
+        kubectl_as_admin("delete", "delegation", question.job)
+
+        with self.assertRaises(Unsuccessful) as raised:
+            await asyncio.wait_for(approval, PATIENCE_SECONDS)
+        self.assertIn(raised.exception.reason, ("NotFound", "QuestionClosed"))
+
     async def test_a_failed_job_raises_its_reason(self):
         job = await self.jobs.submit("broken", "scripted", "broken fail=1")
 
@@ -124,7 +240,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(raised.exception.preview, "Order 27 is shipped.")
 
     async def test_a_result_is_read_from_one_config_map_or_several(self):
-        for size in (10_000, 2_000_000):
+        for size in (10_000, 2 * 1024 * 1024):
             with self.subTest(size=size):
                 job = await self.jobs.submit(f"size/{size}", "scripted", f"large size={size}")
 
@@ -135,6 +251,17 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         await self.jobs.wait(job)
 
         kubectl_as_admin("delete", "configmap", config_map_ref(job, "artifacts[0]")["name"])
+
+        with self.assertRaises(ContentMissing):
+            await self.jobs.result(job)
+
+    async def test_a_result_that_went_with_its_job_and_its_task_is_an_error(self):
+        job = await self.jobs.submit("forgotten", "scripted", "forgotten now")
+        await self.jobs.result(job)
+        kubectl_as_admin("delete", "delegation", job)
+        await cause("forget-tasks")
+
+        await self.jobs.submit("forgotten", "scripted", "forgotten now")
 
         with self.assertRaises(ContentMissing):
             await self.jobs.result(job)
@@ -160,6 +287,30 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         kubectl_as_admin("create", "configmap", ref["name"], f"--from-literal={ref['key']}=harmless")
 
         self.assertIsNone((await self.question_of(question.job)).text)
+
+    async def test_a_binary_or_empty_question_has_no_text(self):
+        for script in ("binary ask=Pay? scan", "empty ask="):
+            with self.subTest(script=script):
+                question = await self.ask(script, agent="scripted")
+
+                self.assertIsNone(question.text)
+
+    async def test_a_question_that_is_not_stored_has_no_text(self):
+        create_job_without_store("unstored-question", "unstored ask=Pay?")
+        await self.jobs.wait("unstored-question")
+
+        self.assertIsNone((await self.question_of("unstored-question")).text)
+
+    async def test_a_forbidden_question_has_no_text_and_hides_no_other(self):
+        long = await self.ask("forbidden ask=" + "why" * 2000, agent="scripted")
+        short = await self.ask("allowed ask=Pay?", agent="scripted")
+        self.enterContext(mock.patch("delegations.REFUSAL_RETRIES", 0))
+
+        async with config_maps_forbidden():
+            texts = {question.job: question.text for question in await self.jobs.questions()}
+
+        self.assertIsNone(texts[long.job])
+        self.assertEqual(texts[short.job], "Pay?")
 
     async def test_a_rejection_does_not_pay_and_closes_the_question(self):
         question = await self.ask("Refund order 22")
@@ -218,6 +369,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(count(23, "refunded"), 1)
 
     async def test_the_service_replies_only_as_the_listed_staff(self):
+        self.enterContext(mock.patch("delegations.REFUSAL_RETRIES", 0))
         question = await self.ask("Refund order 24")
 
         for user, refusal in [(None, "requires the approve verb"), ("orders:eve", "cannot impersonate")]:
@@ -225,8 +377,57 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
                 await self.jobs.approve(question.job, question.digest, user=user)
 
     async def test_an_approver_needs_another_role_to_submit(self):
+        self.enterContext(mock.patch("delegations.REFUSAL_RETRIES", 0))
+
         with self.assertRaisesRegex(client.ApiException, "may create only replies"):
             await self.jobs.submit("refund/25", "clerk", "Refund order 25", user=ANNA)
+
+    async def test_waits_continue_through_a_restart_of_the_api_server(self):
+        question = await self.ask("restart ask=Pay? size=10000", agent="scripted")
+        approval = await self.start_pending_approval(question)
+        waits = asyncio.gather(approval, self.jobs.result(question.job))
+
+        await cause("restart-api-server")
+        kubectl_as_admin(
+            "patch", "delegation", *replies_to(question.job), "--type=merge", '-p{"spec":{"suspend":false}}'
+        )
+
+        _, result = await asyncio.wait_for(waits, PATIENCE_SECONDS)
+        self.assertEqual(result.count("x"), 10_000)
+
+    async def test_the_refusals_of_a_starting_api_server_are_not_final(self):
+        job = await self.jobs.submit("starting", "scripted", "starting now size=10000")
+        for resource in ("delegations", "configmaps"):
+            errors = [client.ApiException(status) for status in (403, 503, 429)]
+            self.replace_responses("GET", resource, errors)
+
+        self.assertEqual((await self.jobs.result(job)).count("x"), 10_000)
+
+    async def test_a_refusal_that_persists_is_raised(self):
+        with self.assertRaisesRegex(client.ApiException, "forbidden"):
+            await asyncio.wait_for(Delegations(self.api, "default").wait("other"), PATIENCE_SECONDS)
+
+    async def test_a_lost_response_does_not_repeat_a_failed_reply(self):
+        question = await self.ask("lost-reply ask=Pay?", agent="scripted")
+        other_digest = "f" * len(question.digest)
+        self.replace_responses("POST", "delegations", [ConnectionResetError()])
+
+        await self.assert_unsuccessful("QuestionClosed", self.jobs.approve(question.job, other_digest, user=ANNA))
+
+        self.assertEqual(len(replies_to(question.job)), 1)
+
+    async def test_a_wait_replaces_a_silent_connection(self):
+        self.enterContext(mock.patch("delegations.REQUEST_SECONDS", 2))
+        job = await self.jobs.submit("silent", "scripted", "silent now")
+
+        async with silent_connections(1) as jobs, asyncio.timeout(PATIENCE_SECONDS):
+            self.assertEqual(await jobs.wait(job), "Completed")
+
+    async def test_the_timeout_of_the_caller_ends_a_silent_request(self):
+        async with silent_connections(1) as jobs:
+            with self.assertRaises(TimeoutError):
+                async with asyncio.timeout(1):
+                    await jobs.wait("never-read")
 
 
 if __name__ == "__main__":

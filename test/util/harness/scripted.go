@@ -30,6 +30,7 @@ import (
 //	fail=N       the first N tasks of the job fail before they ask a question
 //	failLate=N   the first N tasks of the job fail after the last reply
 //	ask=Q1|Q2    the task asks these questions, and works before and after each
+//	scan         each question comes with a binary file
 //	work=2s      each period of work takes this long; the default is 100ms
 //	hold         each period of work lasts until the test calls Release
 //	now          the task doesn't work, so the response already shows the question or the end
@@ -530,6 +531,9 @@ func (a *ScriptedAgent) finishWork(task *scriptedTask) {
 		// All questions have the same id, so only their text tells them apart.
 		task.status.Message = a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart(task.questions[0]))
 		task.status.Message.ID = "question"
+		if task.has("scan") {
+			task.status.Message.Parts = append(task.status.Message.Parts, a2a.NewRawPart([]byte("\x89PNG")))
+		}
 	case task.number <= task.count("failLate"):
 		a.fail(task)
 	default:
