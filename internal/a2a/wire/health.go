@@ -90,6 +90,7 @@ var healthByCode = map[Code]Health{
 	CodeHistoryMissing:          Up,
 	CodeListingIncomplete:       Up,
 	CodeLookupUnsupported:       Up,
+	CodeExpectationNotMet:       Up,
 }
 
 // gatewayStatuses are the HTTP statuses with which a gateway reports an outage.
