@@ -50,7 +50,7 @@ func TestCompletedJobIsSentOnceWithItsResultAndALink(t *testing.T) {
 	checkJSON(t, webhook.at(t, 1), map[string]string{
 		"title": s.Namespace + "/long: the work for agent finance has completed",
 		"link":  conversations + "/long",
-		"text":  "The result has 2011 bytes. Its beginning:\nresult of b" + strings.Repeat("x", 1013),
+		"text":  "The result has 2011 bytes. Its beginning:\nresult of b" + strings.Repeat("x", 1010) + "…",
 	})
 
 	t.Log("A result that is too large to store is reported as incomplete")
@@ -58,7 +58,7 @@ func TestCompletedJobIsSentOnceWithItsResultAndALink(t *testing.T) {
 	checkJSON(t, webhook.at(t, 2), map[string]string{
 		"title": s.Namespace + "/huge: the work for agent finance has completed, but results are missing",
 		"link":  conversations + "/huge",
-		"text":  "The result has 5000011 bytes and wasn't stored completely. Its beginning:\nresult of c" + strings.Repeat("x", 1013),
+		"text":  "The result has 5000011 bytes and wasn't stored completely. Its beginning:\nresult of c" + strings.Repeat("x", 1010) + "…",
 	})
 }
 
