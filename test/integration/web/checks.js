@@ -224,7 +224,7 @@ const checks = {
 
     await page.getByRole('row', { name: 'name "web-0"' }).waitFor();
     assert.doesNotMatch(await page.innerText('main'), /\.json/);
-    await page.getByLabel('Comment').fill('Not today');
+    await page.getByLabel('Reason').fill('Not today');
     await choose(page, 'Reject');
     assert.deepEqual(findPayload(await send('mine-reply-1')).approvals, [{ id: 'call-7', approved: false, rejection_reason: 'Not today' }]);
 
