@@ -5,9 +5,11 @@ package expect
 
 import (
 	"bytes"
-	"encoding/json"
+	"cmp"
 	"slices"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -19,10 +21,13 @@ import (
 type toolResult struct {
 	Name string `json:"name"`
 	// Response is a JSON object. It is nil for a tool that the expectation doesn't name.
-	Response json.RawMessage `json:"response,omitempty"`
+	Response jsontext.Value `json:"response,omitzero"`
 	// Error is true if the framework has marked the call as failed.
-	Error bool `json:"error,omitempty"`
+	Error bool `json:"error,omitzero"`
 }
+
+// encodeOptions keep a response's strings as the tool wrote them, since a user may copy them into a pattern.
+var encodeOptions = json.JoinOptions(json.JoinOptions(leniently...), jsontext.PreserveRawStrings(true))
 
 // checkTools requires a matching result for each expected tool.
 func checkTools(expected []v1alpha1.ExpectedTool, response Response) *Failure {
@@ -64,12 +69,12 @@ func readToolResults(response Response, expected []v1alpha1.ExpectedTool) []tool
 		var value string
 		if slices.ContainsFunc(expected, func(tool v1alpha1.ExpectedTool) bool { return tool.Name == result.Name }) {
 			value, result.Error = unwrap(report)
-			result.Response = json.RawMessage(value)
 		}
 
 		id := identity{name: result.Name, response: value, failed: result.Error}
 		if result.Name != "" && !seen[id] {
 			seen[id] = true
+			result.Response = append(result.Response, value...)
 			results = append(results, result)
 		}
 	}
@@ -106,31 +111,58 @@ func (r Response) toolReports() [][]byte {
 // unwrap returns what a tool has returned as a JSON object, and whether the report marks it as an error.
 func unwrap(report gjson.Result) (response string, failed bool) {
 	// ADK 2.17 and kagent 0.10 use the first member, and LangGraph's Agent Server 0.16 the second.
-	value := report.Get("response")
+	members, _ := findMembers(report, "response", "content", "status")
+	value := members[0]
 	if !value.Exists() {
-		value = report.Get("content")
+		value = members[1]
 	}
-	failed = report.Get("status").Str == "error"
 
-	if mcpError := value.Get("isError"); mcpError.IsBool() && value.IsObject() {
-		failed = failed || mcpError.Bool()
-		value = unwrapMCP(value)
-	}
-	value = unwrapADK(value)
+	value, isMCPError := removeWrappers(value)
+	failed = isMCPError || members[2].Str == "error"
 
-	raw := value.Raw
+	raw := cmp.Or(value.Raw, "null")
 	if value.Type == gjson.String && isJSON(value.Str) {
 		// The filter for the whole response has seen only a string here.
 		raw = decode.WithoutPrivateState(value.Str)
-	}
-	if !isJSON(raw) {
-		raw = "null"
 	}
 
 	if !gjson.Parse(raw).IsObject() {
 		raw = `{"result":` + raw + "}"
 	}
 	return raw, failed
+}
+
+// removeWrappers returns the value inside the wrappers of MCP and ADK, and whether MCP marks it as an error.
+func removeWrappers(value gjson.Result) (inner gjson.Result, isError bool) {
+	members, count := findMembers(value, "result", "isError")
+	if marker := members[1]; marker.IsBool() {
+		isError = marker.Bool()
+		value = unwrapMCP(value)
+		members, count = findMembers(value, "result")
+	}
+
+	// ADK wraps all but an object in one whose only member is "result".
+	if count == 1 && members[0].Exists() {
+		return members[0], isError
+	}
+	return value, isError
+}
+
+// findMembers returns the first member with each name, and the number of all members. It reads the value once, whereas
+// each call of Get would read it again. Anything but an object has no members.
+func findMembers(value gjson.Result, names ...string) (found []gjson.Result, count int) {
+	found = make([]gjson.Result, len(names))
+	if !value.IsObject() {
+		return found, 0
+	}
+
+	for name, member := range value.ForEach {
+		count++
+		if i := slices.Index(names, name.Str); i >= 0 && !found[i].Exists() {
+			found[i] = member
+		}
+	}
+	return found, count
 }
 
 // unwrapMCP returns the structured content of an MCP CallToolResult, or else its only text.
@@ -146,29 +178,16 @@ func unwrapMCP(result gjson.Result) gjson.Result {
 	return result
 }
 
-// unwrapADK returns the value of an object whose only member is "result". ADK wraps all but an object in that way.
-func unwrapADK(value gjson.Result) gjson.Result {
-	members := 0
-	value.ForEach(func(_, _ gjson.Result) bool {
-		members++
-		return members < 2
-	})
-
-	if wrapped := value.Get("result"); members == 1 && value.IsObject() && wrapped.Exists() {
-		return wrapped
-	}
-	return value
-}
-
 // encodeToolResults returns a JSON list with one result on each line.
 func encodeToolResults(results []toolResult) []byte {
 	lines := make([][]byte, len(results))
 	for i, result := range results {
-		var line bytes.Buffer
-		encoder := json.NewEncoder(&line)
-		encoder.SetEscapeHTML(false) // a user may copy the values into a pattern
-		_ = encoder.Encode(result)   // each response is valid JSON
-		lines[i] = bytes.TrimSpace(line.Bytes())
+		line, err := json.Marshal(result, encodeOptions)
+		if err != nil {
+			// The response is malformed, so it has matched nothing.
+			line, _ = json.Marshal(toolResult{Name: result.Name, Error: result.Error}, encodeOptions)
+		}
+		lines[i] = line
 	}
 
 	return slices.Concat([]byte("["), bytes.Join(lines, []byte(",\n")), []byte("]"))

@@ -98,7 +98,7 @@ func collectDirectMessage(parts []wire.ArtifactPart) []Part {
 
 // newParts converts the parts of an artifact or, if artifactID is empty, of a message.
 func newParts(artifactID, title string, wireParts []wire.ArtifactPart) []Part {
-	var parts []Part
+	parts := slices.Grow([]Part(nil), len(wireParts))
 	for _, part := range wireParts {
 		// A message may consist of empty text, which is not a result. See TestCollect.
 		empty := len(part.Content) == 0 && part.URL == "" && part.Filename == ""
@@ -117,6 +117,10 @@ func newParts(artifactID, title string, wireParts []wire.ArtifactPart) []Part {
 
 // dropRepeated removes the message parts whose content equals that of an artifact, ignoring surrounding whitespace.
 func dropRepeated(message, artifacts []Part) []Part {
+	if len(message) == 0 {
+		return nil
+	}
+
 	seen := map[string]bool{}
 	for _, part := range artifacts {
 		seen[trimmedDigest(part)] = true
@@ -137,6 +141,7 @@ func separateSteps(parts []Part, message []byte, earlier Turns) (output, steps [
 		}
 	}
 
+	steps = slices.Grow(steps, lastCall+1)
 	for i, part := range parts {
 		if i <= lastCall || part.Kind != "" {
 			steps = append(steps, part)
@@ -202,7 +207,7 @@ func isProse(part Part) bool {
 // message is the text of the task's status message, if any. Fragments that add up to it contain no repetition, which
 // tells the digits of "11" from the repeated answer "1".
 func Join(parts []Part, message []byte) []Part {
-	var joined []Part
+	joined := slices.Grow([]Part(nil), len(parts))
 	for fragments := range runs(parts, isContinuation) {
 		for _, text := range splitTexts(fragments, message) {
 			part := text[0]

@@ -6,6 +6,7 @@ package results
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -41,7 +42,7 @@ func EarlierTurns(status *v1alpha1.DelegationStatus) Turns {
 
 // join is like Join, but doesn't append a new artifact to the text of an earlier turn.
 func (t Turns) join(parts []Part, message []byte) []Part {
-	var joined []Part
+	joined := slices.Grow([]Part(nil), len(parts))
 	for fragments := range runs(parts, isContinuation) {
 		for len(fragments) > 0 {
 			length := t.firstTurnLength(fragments)
