@@ -45,7 +45,7 @@ func TestChartInPods(t *testing.T) {
 	for _, step := range steps {
 		t.Run(step.name, func(t *testing.T) {
 			in := in.during(t)
-			defer in.logPodsIfFailed()
+			defer in.logPodsIfFailed(in.system, in.books.Namespace)
 
 			step.run(in)
 

@@ -319,12 +319,21 @@ func (in *installation) requireNoRestarts() {
 	}
 }
 
-func (in *installation) logPodsIfFailed() {
+// createGuideNamespace creates a namespace that a guide names, and deletes it when the test ends.
+func (in *installation) createGuideNamespace(name string) {
+	in.kubectl("create", "namespace", name)
+	in.t.Cleanup(func() {
+		in.logPodsIfFailed(name)
+		in.cleanUp("kubectl", "delete", "namespace", name, "--timeout=10m")
+	})
+}
+
+func (in *installation) logPodsIfFailed(namespaces ...string) {
 	if !in.t.Failed() {
 		return
 	}
 
-	for _, namespace := range []string{in.system, in.books.Namespace} {
+	for _, namespace := range namespaces {
 		pods, _ := run("kubectl", "get", "pods", "--namespace", namespace)
 		warnings, _ := run("kubectl", "events", "--namespace", namespace, "--types=Warning")
 		logs, _ := run("kubectl", "logs", "--namespace", namespace,

@@ -13,8 +13,7 @@ import (
 // and start the model on the user's machine, which the pods of another cluster may not reach.
 func testPythonAgentGuide(in *installation) {
 	const namespace = "shop"
-	in.kubectl("create", "namespace", namespace)
-	in.t.Cleanup(func() { in.cleanUp("kubectl", "delete", "namespace", namespace, "--timeout=10m") })
+	in.createGuideNamespace(namespace)
 	in.deployScriptedModel(namespace)
 
 	term := in.books.OpenTerminal(

@@ -21,7 +21,7 @@ func TestQuickStart(t *testing.T) {
 
 	in.system = harness.OperatorNamespace
 	in.books = in.createNamespace()
-	defer in.logPodsIfFailed()
+	defer in.logPodsIfFailed(in.system, in.books.Namespace)
 
 	t.Cleanup(func() {
 		in.removeOperator()

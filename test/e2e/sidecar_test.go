@@ -46,8 +46,7 @@ func testSidecarGuide(in *installation) {
 		`"dev"`, strconv.Quote(*tag),
 	)
 	term.Paste(fmt.Sprintf("ln -s %q/examples .", harness.Root(in.t)))
-	in.kubectl("create", "namespace", term.Namespace)
-	in.t.Cleanup(func() { in.cleanUp("kubectl", "delete", "namespace", term.Namespace, "--timeout=10m") })
+	in.createGuideNamespace(term.Namespace)
 
 	term.Follow(harness.ReadGuide(in.t, harness.SidecarGuide)...)
 }
