@@ -110,15 +110,16 @@ func (r Response) toolReports() [][]byte {
 
 // unwrap returns what a tool has returned as a JSON object, and whether the report marks it as an error.
 func unwrap(report gjson.Result) (response string, failed bool) {
-	// ADK 2.17 and kagent 0.10 use the first member, and LangGraph's Agent Server 0.16 the second.
 	members, _ := findMembers(report, "response", "content", "status")
-	value := members[0]
+	value, content, status := members[0], members[1], members[2]
+
+	// ADK 2.17 and kagent 0.10 report a "response", and LangGraph's Agent Server 0.16 a "content".
 	if !value.Exists() {
-		value = members[1]
+		value = content
 	}
 
 	value, isMCPError := removeWrappers(value)
-	failed = isMCPError || members[2].Str == "error"
+	failed = isMCPError || status.Str == "error"
 
 	raw := cmp.Or(value.Raw, "null")
 	if value.Type == gjson.String && isJSON(value.Str) {
