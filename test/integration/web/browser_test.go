@@ -238,8 +238,18 @@ func TestWebUIWith5000DelegationsStaysUnder150MiB(t *testing.T) {
 	small.Create(small.Reconciliation("model").Build())
 	status := small.AwaitPhase("model", v1alpha1.PhaseCompleted).Status
 
-	workqueue.ParallelizeUntil(t.Context(), 16, 5000, func(i int) {
-		d := s.Reconciliation(fmt.Sprint("run-", i)).Build()
+	const jobs = 5000
+	job := func(i int) *v1alpha1.Delegation { return s.Reconciliation(fmt.Sprint("run-", i)).Build() }
+
+	// The jobs would delay every later test whose inbox covers the whole cluster.
+	defer workqueue.ParallelizeUntil(t.Context(), 16, jobs, func(i int) {
+		if err := s.Client.Delete(t.Context(), job(i)); err != nil {
+			t.Error(err)
+		}
+	})
+
+	workqueue.ParallelizeUntil(t.Context(), 16, jobs, func(i int) {
+		d := job(i)
 		if err := s.Client.Create(t.Context(), d); err != nil {
 			t.Error(err)
 			return
