@@ -258,12 +258,12 @@ func (s *sim) checkResultKept(attempt *sendAttempt) {
 		return
 	}
 
-	// Another replica waits for the response only until the attempt's deadline, and only if it makes no attempt of its own.
+	// Another replica waits for the response only until the attempt's deadline, and only if it journals no attempt of its own.
 	facts := s.facts[attempt.id]
 	hasOtherReplicas := len(s.replicas) > 1
 	isReplay := facts.acceptance(attempt.message.id).message.sentBy.Number != attempt.Number
 	isLate := isReplay || !s.now().Before(attempt.Deadline)
-	isFromOtherReplica := func(other *sendAttempt) bool { return other.replica != attempt.replica && other.transmitted }
+	isFromOtherReplica := func(other *sendAttempt) bool { return other.replica != attempt.replica && other.revision != 0 }
 	if slices.ContainsFunc(facts.attempts, isFromOtherReplica) || (hasOtherReplicas && isLate) {
 		return
 	}
