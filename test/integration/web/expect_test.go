@@ -44,7 +44,7 @@ func TestJobWithAnUnmetExpectationIsMarkedAsDoneOrRetried(t *testing.T) {
 		request(t, link("conversation/again"), form+"&force=on")
 
 		assert.Contains(t, refused.url, refused.body, "confirm that the agent may do it twice")
-		s.AwaitPhase("again", v1alpha1.PhaseCompleted)
+		s.AwaitReason("again", v1alpha1.ReasonCompleted)
 		agent.RequireTasks("again", "again", "again-retry-1")
 	})
 
