@@ -5,6 +5,7 @@ package simulation
 
 import (
 	"math"
+	"reflect"
 	"slices"
 	"time"
 
@@ -50,13 +51,20 @@ func (s *sim) checkUnchanged(id int, before *v1alpha1.Delegation) {
 		wasEditedByUser := after.Generation != before.Generation
 		// The simulation leaves out the polls of a task at rest, so the one warning about that task comes only now.
 		gotWarning := after.Status.Reason() == v1alpha1.ReasonNoProgress && before.Status.Reason() != v1alpha1.ReasonNoProgress
-		if wasEditedByUser || gotWarning {
+		if wasEditedByUser || gotWarning || hasSameContent(before, after) {
 			return
 		}
 	}
 
 	s.violate(promiseQuiet, "%s rested as %s and was written again as %s",
 		before.Name, formatStatus(before), formatStatus(s.server.objects[id].lastKnown()))
+}
+
+// hasSameContent reports whether only the revision differs, as when a user has repeated an edit. checkWrite forbids such a write to a manager.
+func hasSameContent(before, after *v1alpha1.Delegation) bool {
+	renumbered := *after
+	renumbered.ResourceVersion = before.ResourceVersion
+	return reflect.DeepEqual(before, &renumbered)
 }
 
 // delegationsAtRest returns, by id, the Delegations that don't change any more without a user. The others are nil.
