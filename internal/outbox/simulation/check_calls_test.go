@@ -226,8 +226,15 @@ func (s *sim) checkNewID(attempt *sendAttempt, d *v1alpha1.Delegation) {
 		return
 	}
 
+	// A restore can change a messageId that comes from the UID, while the status keeps the task.
+	var restoredTaskID string
+	if taskIDs := record.TaskIDs(d); facts.restored && facts.manifest.MessageID == "" && len(taskIDs) > 0 {
+		restoredTaskID = taskIDs[len(taskIDs)-1]
+	}
+
 	hasEnded := func(task *fakeTask) bool {
-		return task.firstMessage.id == previousID && (task.current().state.Terminal() || task.writtenOff)
+		isPrevious := task.firstMessage.id == previousID || task.id == restoredTaskID
+		return isPrevious && (task.current().state.Terminal() || task.writtenOff)
 	}
 	for _, agent := range s.agents {
 		if slices.ContainsFunc(agent.tasks, hasEnded) {
