@@ -60,7 +60,8 @@ func (s *sim) checkUnchanged(id int, before *v1alpha1.Delegation) {
 		before.Name, formatStatus(before), formatStatus(s.server.objects[id].lastKnown()))
 }
 
-// hasSameContent reports whether only the revision differs, as when a user has repeated an edit. checkWrite forbids such a write to a manager.
+// hasSameContent reports whether only the revision differs, as when a user has repeated an edit.
+// checkWrite forbids such a write to a manager.
 func hasSameContent(before, after *v1alpha1.Delegation) bool {
 	renumbered := *after
 	renumbered.ResourceVersion = before.ResourceVersion
