@@ -46,6 +46,11 @@ type DelegationReceiptSpec struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=128
 	MessageDigest string `json:"messageDigest"`
+	// expectationDigest is the SHA-256 of the job's spec.expect, and absent if it had none. If the task is gone, a later
+	// job with a different expectation doesn't inherit the phase Completed, unless a user has marked the job as done.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	ExpectationDigest string `json:"expectationDigest,omitempty"`
 
 	// delegation is the name of the deleted job.
 	// +required

@@ -52,7 +52,12 @@ const (
 	// ClassFailed means that a Delegation ended without succeeding. This is final unless it is retried.
 	// Stalled is True.
 	ClassFailed Class = "Failed"
+	// ClassDeclined is like ClassFailed, but the job has ended by an approver's decision, so nobody needs to be alerted.
+	ClassDeclined Class = "Declined"
 )
+
+// Unsuccessful reports whether the class is that of a Delegation that has ended without matching its spec.
+func (c Class) Unsuccessful() bool { return c == ClassFailed || c == ClassDeclined }
 
 // Reasons of ClassInProgress. A release may rename, split or merge them, except for ReasonCancelRefused and
 // ReasonResultsNotStored, which the health check for Argo CD reads.
@@ -185,6 +190,9 @@ const (
 	// ReasonExpectationNotMet means that the agent has reported success without the evidence that spec.expect names.
 	// The work may have been done.
 	ReasonExpectationNotMet Reason = "ExpectationNotMet"
+	// ReasonFailedAfterWork means that the task has failed after a tool that spec.expect names had succeeded, or had
+	// returned what its pattern matches. A retry may repeat that work.
+	ReasonFailedAfterWork Reason = "FailedAfterWork"
 	// ReasonRejected means that the agent or the operator refused the message. The operator does so, for example, if
 	// the spec refers to a Delegation that can't provide what is needed.
 	ReasonRejected Reason = "Rejected"
@@ -212,6 +220,13 @@ const (
 	ReasonSelfApproval Reason = "SelfApproval"
 	// ReasonAbandoned means that the user gave up on the Delegation, although the agent may have the message.
 	ReasonAbandoned Reason = "Abandoned"
+)
+
+// Reasons of ClassDeclined.
+const (
+	// ReasonApprovalRejected means that a reply has rejected the task's last question, and that the task has then
+	// completed without the evidence that spec.expect names. No expected tool has succeeded, but other work may be done.
+	ReasonApprovalRejected Reason = "ApprovalRejected"
 )
 
 // reasonClasses is the table of all reasons.
@@ -270,6 +285,7 @@ var reasonClasses = map[Reason]Class{
 
 	ReasonFailed:                 ClassFailed,
 	ReasonExpectationNotMet:      ClassFailed,
+	ReasonFailedAfterWork:        ClassFailed,
 	ReasonRejected:               ClassFailed,
 	ReasonCanceledByAgent:        ClassFailed,
 	ReasonCanceledByDeletion:     ClassFailed,
@@ -282,6 +298,8 @@ var reasonClasses = map[Reason]Class{
 	ReasonQuestionClosed:         ClassFailed,
 	ReasonSelfApproval:           ClassFailed,
 	ReasonAbandoned:              ClassFailed,
+
+	ReasonApprovalRejected: ClassDeclined,
 }
 
 // Class returns the class of a reason. It is empty for a reason that this version doesn't know.

@@ -193,7 +193,7 @@ func (r *Reconciler) decide(ctx context.Context, rc *reconciliation) outbox.Step
 		nextPoll = rc.agent.TrackTask(d, jobsQueued, r.isReplySending(rc))
 	}
 
-	rc.checkExpectation()
+	rc.judgeResponses()
 
 	input := r.decisionInput(rc)
 	input.JobsQueued = jobsQueued

@@ -11,17 +11,16 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
-// This file checks spec.expect before a decision. That reads a whole response, so it is done once for each, and the
-// decision gets only the verdict.
+// This file reads the evidence in a response before a decision: what the tools did, and whether spec.expect holds. That
+// takes a pass over the whole response, so it is done once for each, and the decision gets only the verdict.
 
-// checkExpectation gives a verdict to each response that may complete a job. The response to a reply may complete the
-// reply's job.
-func (rc *reconciliation) checkExpectation() {
+// judgeResponses gives a verdict to each response that may end a job. The response to a reply may end the reply's job.
+func (rc *reconciliation) judgeResponses() {
 	job := rc.delegation
 	if job.Spec.Continues != nil {
 		job = rc.unfinishedJob()
 	}
-	if job == nil || job.Spec.Expect == nil || job.Status.Phase.Finished() {
+	if job == nil || job.Status.Phase.Finished() {
 		return
 	}
 
@@ -33,16 +32,24 @@ func (rc *reconciliation) checkExpectation() {
 }
 
 func judge(job *v1alpha1.Delegation, response *outbox.CallResult) *outbox.Verdict {
-	verdict := &outbox.Verdict{Generation: job.Generation}
+	evidence := expect.Response{Result: &response.Result, MessageID: record.Read(job).SentMessageID()}
+	count := expect.CountTools(&job.Spec.JobSpec, evidence)
 
-	failure := expect.Check(job.Spec.Expect, expect.Response{
-		Result:     &response.Result,
-		MainResult: results.MainContent(&response.Result, results.EarlierTurns(&job.Status)),
-		MessageID:  record.Read(job).SentMessageID(),
-	})
-	if failure != nil {
+	verdict := &outbox.Verdict{
+		Generation:   job.Generation,
+		Tools:        count.Tools,
+		MatchedError: count.MatchedError,
+		Partial:      evidence.IsPartial(),
+		LatestReply:  evidence.LatestReply(),
+	}
+	if job.Spec.Expect == nil || !response.ReportsSuccess() {
+		return verdict
+	}
+
+	evidence.MainResult = results.MainContent(&response.Result, results.EarlierTurns(&job.Status))
+	if failure := expect.Check(job.Spec.Expect, evidence); failure != nil {
 		verdict.Unmet = failure.Cause
-		verdict.Tools = failure.Tools
+		verdict.ToolResults = failure.Tools
 	}
 	return verdict
 }

@@ -200,7 +200,7 @@ func (r *Reconciler) storeResults(
 		Confidential: rc.isConfidential(),
 	}
 	if response.Verdict.IsFor(d) {
-		returned.Tools = response.Verdict.Tools
+		returned.Tools = response.Verdict.ToolResults
 	}
 
 	stored, err := r.resultStore().Save(ctx, d, returned)

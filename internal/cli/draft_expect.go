@@ -76,7 +76,7 @@ func (d *draft) addExpectedTool(text string) error {
 		return fmt.Errorf("a job can expect at most %d results; keep only those that prove the work", maxExpectedTools)
 	}
 
-	expected.Tools = append(expected.Tools, v1alpha1.ExpectedTool{Name: name, Response: *pattern})
+	expected.Tools = append(expected.Tools, v1alpha1.ExpectedTool{Name: name, Response: pattern})
 	return nil
 }
 

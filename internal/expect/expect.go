@@ -1,13 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package expect compares what an agent has returned with a job's spec.expect. It does no I/O, and its cost is linear
-// in the size of the response.
-//
-//	expect.go  the check; start here
-//	tools.go   the results of tools, as frameworks report them
-//	data.go    the JSON in an answer
-//	match.go   comparing JSON with a pattern
+// Package expect reads the evidence of a job's work from what an agent has returned. [CountTools] lists what the tools
+// did, and [Check] compares the response with the job's spec.expect. The package does no I/O, and its cost is linear in
+// the size of the response.
 package expect
 
 import (
@@ -25,11 +21,11 @@ const MaxBytes = 8 << 10
 // ErrTooLarge indicates that an expectation exceeds MaxBytes.
 var ErrTooLarge = errors.New("spec.expect has more than 8 KiB; keep only the members that prove the work")
 
-// Response is a response in which an agent reports success.
+// Response is a response with an agent's last word on a job.
 type Response struct {
-	// Result has a completed task or a direct message.
+	// Result has a task that has ended, or a direct message.
 	*wire.Result
-	// MainResult is the content of the main result. It is empty if there is none.
+	// MainResult is the content of the main result. It is empty if there is none, and only Check reads it.
 	MainResult []byte
 	// MessageID is the id of the job's message. What the history shows before it is no evidence.
 	MessageID string
@@ -44,7 +40,8 @@ type Failure struct {
 	Tools []byte
 }
 
-// Check returns nil if a response meets an expectation.
+// Check returns nil if a response that reports success meets an expectation. The caller decides whether a rejection
+// voids the evidence of a tool's name, because the response may not show the replies.
 func Check(expected *v1alpha1.Expectation, response Response) *Failure {
 	if Validate(expected) != nil {
 		return &Failure{Cause: "spec.expect is too large to be checked"}
@@ -86,9 +83,34 @@ func Size(expected *v1alpha1.Expectation) int {
 		size += len(expected.Data.Raw)
 	}
 	for _, tool := range expected.Tools {
-		size += len(tool.Name) + len(tool.Response.Raw)
+		size += len(tool.Name) + len(tool.Text)
+		if tool.Response != nil {
+			size += len(tool.Response.Raw)
+		}
 	}
 	return size
+}
+
+// IsPartial reports whether some of the tools' results may be in a part of the response that wasn't read.
+func (r Response) IsPartial() bool {
+	task := r.Task
+	return task != nil && (task.Truncated || task.HistoryCut || task.UnreadArtifactCount() > 0)
+}
+
+// LatestReply returns what the history shows about the latest reply to the task's questions. It returns Proceeds if
+// there was no reply, and the empty value if the history doesn't tell.
+func (r Response) LatestReply() wire.Intent {
+	task := r.Task
+	if task == nil {
+		return wire.Proceeds
+	}
+
+	// Whatever the job's own message says, it rejects nothing.
+	isOwnMessage := task.IndexOfUserMessage(r.MessageID) == len(task.UserMessages)-1
+	if isOwnMessage && task.LastMessage != "" {
+		return wire.Proceeds
+	}
+	return task.LastMessage
 }
 
 // parts returns the parts of the artifacts and of the message, in that order.

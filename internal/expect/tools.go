@@ -5,191 +5,202 @@ package expect
 
 import (
 	"bytes"
-	"cmp"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
-	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// toolResult is what one call of a tool has returned.
-type toolResult struct {
-	Name string `json:"name"`
-	// Response is a JSON object. It is nil for a tool that the expectation doesn't name.
-	Response jsontext.Value `json:"response,omitzero"`
-	// Error is true if the framework has marked the call as failed.
-	Error bool `json:"error,omitzero"`
+// This file counts the calls of a task's tools, and compares their results with those that a job expects.
+
+// maxTools is the maximum length of status.tools.
+const maxTools = 32
+
+// plainName matches what model providers allow as the name of a tool, and nothing that a terminal would interpret.
+var plainName = regexp.MustCompile(`^[\w.:/-]{1,128}$`)
+
+// ToolCount is what a response shows about the tools of a job.
+type ToolCount struct {
+	// Tools is the value for status.tools.
+	Tools []v1alpha1.ToolStatus
+	// MatchedError names an expected tool whose result is an error and yet matches its pattern or text. Such a result
+	// is no evidence of success, but the work may be done: a tool can ship an order, and fail to mail the receipt.
+	MatchedError string
 }
 
-// encodeOptions keep a response's strings as the tool wrote them, since a user may copy them into a pattern.
-var encodeOptions = json.JoinOptions(json.JoinOptions(leniently...), jsontext.PreserveRawStrings(true))
+// CountTools counts the calls in a response, with or without an expectation.
+func CountTools(spec *v1alpha1.JobSpec, response Response) ToolCount {
+	var expected []v1alpha1.ExpectedTool
+	if spec.Expect != nil {
+		expected = spec.Expect.Tools
+	}
 
-// checkTools requires a matching result for each expected tool.
+	results := response.toolResults()
+	tools := countCalls(results)
+
+	// A model can invent a name, and so put data into it. The call of such a tool never succeeds.
+	hidesData := spec.Output.Store == v1alpha1.OutputNone || spec.Output.Store == v1alpha1.OutputBucket
+
+	var named, others []v1alpha1.ToolStatus
+	for _, tool := range tools {
+		mayBeData := hidesData && tool.Succeeded == 0
+		if isExpected(expected, tool.Name) {
+			named = append(named, tool)
+		} else if len(others) < maxTools && !mayBeData && isListable(tool.Name) {
+			others = append(others, tool)
+		}
+	}
+
+	listed := append(named, others...)
+	return ToolCount{
+		Tools:        listed[:min(len(listed), maxTools)],
+		MatchedError: findMatchedError(expected, results),
+	}
+}
+
+// countCalls returns an entry for each tool, in the order of their first calls. A call has succeeded if any of its
+// results has.
+func countCalls(results []toolResult) []v1alpha1.ToolStatus {
+	var tools []v1alpha1.ToolStatus
+	indexByName := map[string]int{}
+	succeeded := map[call]bool{}
+
+	for _, result := range results {
+		succeeded[result.call] = succeeded[result.call] || !result.failed
+
+		if _, isKnown := indexByName[result.name]; !isKnown {
+			indexByName[result.name] = len(tools)
+			// Without the copy, the name would keep the whole report in memory.
+			tools = append(tools, v1alpha1.ToolStatus{Name: strings.Clone(result.name)})
+		}
+	}
+
+	for call, hasSucceeded := range succeeded {
+		tool := &tools[indexByName[call.name]]
+		if hasSucceeded {
+			tool.Succeeded++
+		} else {
+			tool.Failed++
+		}
+	}
+	return tools
+}
+
+// isListable is false for a name that no tool can have, and for the functions with which ADK 2.17 asks the user.
+func isListable(name string) bool {
+	return plainName.MatchString(name) && !strings.HasPrefix(name, "adk_request_")
+}
+
+func isExpected(expected []v1alpha1.ExpectedTool, name string) bool {
+	return slices.ContainsFunc(expected, func(tool v1alpha1.ExpectedTool) bool { return tool.Name == name })
+}
+
+// findMatchedError returns the value for ToolCount.MatchedError.
+func findMatchedError(expected []v1alpha1.ExpectedTool, results []toolResult) string {
+	for _, tool := range expected {
+		fits := newToolMatcher(tool)
+		isMatchedError := func(result toolResult) bool { return result.failed && fits(result) }
+
+		if !tool.IsNameOnly() && slices.ContainsFunc(results, isMatchedError) {
+			return tool.Name
+		}
+	}
+	return ""
+}
+
+// checkTools requires a successful call with a matching result for each expected tool.
 func checkTools(expected []v1alpha1.ExpectedTool, response Response) *Failure {
 	if len(expected) == 0 {
 		return nil
 	}
 
-	results := readToolResults(response, expected)
+	results := response.toolResults()
 	if len(results) == 0 {
 		return &Failure{Cause: "no result of any tool was reported"}
 	}
 
 	for _, tool := range expected {
-		pattern := parsePattern(tool.Response.Raw)
-		isEvidence := func(result toolResult) bool {
-			return result.Name == tool.Name && !result.Error && matches(pattern, result.Response)
+		fits := newToolMatcher(tool)
+		isEvidence := func(result toolResult) bool { return !result.failed && fits(result) }
+		if slices.ContainsFunc(results, isEvidence) {
+			continue
 		}
 
-		if !slices.ContainsFunc(results, isEvidence) {
-			return &Failure{Cause: "no result of the tool " + tool.Name + " matches", Tools: encodeToolResults(results)}
+		cause := "no result of the tool " + tool.Name + " matches"
+		if tool.IsNameOnly() {
+			cause = "no call of the tool " + tool.Name + " has succeeded"
 		}
+		return &Failure{Cause: cause, Tools: encodeToolResults(results, expected)}
 	}
 	return nil
 }
 
-// readToolResults returns the distinct results in a response. Only those of the expected tools have their content.
-func readToolResults(response Response, expected []v1alpha1.ExpectedTool) []toolResult {
+// newToolMatcher returns a predicate for the results that have the name, the pattern and the text of an expected tool.
+func newToolMatcher(tool v1alpha1.ExpectedTool) func(toolResult) bool {
+	var pattern any
+	if tool.Response != nil {
+		pattern = parsePattern(tool.Response.Raw)
+	}
+
+	return func(result toolResult) bool {
+		if result.name != tool.Name || !strings.Contains(result.value.Str, tool.Text) {
+			return false
+		}
+		return tool.Response == nil || matches(pattern, result.object())
+	}
+}
+
+// shownResult is an element of Failure.Tools.
+type shownResult struct {
+	Name string `json:"name"`
+	// Response is a JSON object. It is nil for a tool that the expectation doesn't name.
+	Response jsontext.Value `json:"response,omitzero"`
+	Error    bool           `json:"error,omitzero"`
+}
+
+// encodeOptions keep a response's strings as the tool wrote them, since a user may copy them into a pattern.
+var encodeOptions = json.JoinOptions(json.JoinOptions(leniently...), jsontext.PreserveRawStrings(true))
+
+// encodeToolResults returns a JSON list with one distinct result on each line.
+func encodeToolResults(results []toolResult, expected []v1alpha1.ExpectedTool) []byte {
 	type identity struct {
-		name, response string
-		failed         bool
+		name, value string
+		failed      bool
 	}
-	seen := map[identity]bool{} // a report may be in both the history and an artifact
+	seen := map[identity]bool{}
 
-	var results []toolResult
-	for _, content := range response.toolReports() {
-		report := gjson.ParseBytes(content)
-		result := toolResult{Name: report.Get("name").Str}
-
-		var value string
-		if slices.ContainsFunc(expected, func(tool v1alpha1.ExpectedTool) bool { return tool.Name == result.Name }) {
-			value, result.Error = unwrap(report)
+	var lines [][]byte
+	for _, result := range results {
+		id := identity{name: result.name}
+		hasContent := isExpected(expected, result.name)
+		if hasContent {
+			id = identity{name: result.name, value: result.value.Raw, failed: result.failed}
 		}
-
-		id := identity{name: result.Name, response: value, failed: result.Error}
-		if result.Name != "" && !seen[id] {
-			seen[id] = true
-			result.Response = append(result.Response, value...)
-			results = append(results, result)
+		if seen[id] {
+			continue
 		}
-	}
-	return results
-}
+		seen[id] = true
 
-// toolReports returns the framework's reports about the job's task, as JSON.
-func (r Response) toolReports() [][]byte {
-	var reports [][]byte
-
-	if task := r.Task; task != nil {
-		// LangGraph's Agent Server 0.16 repeats the earlier messages of a context as the task's own. If the job's
-		// message doesn't show, only the last turn is certain to be its work.
-		start := task.IndexOfUserMessage(r.MessageID)
-		if start < 0 {
-			start = len(task.UserMessages) - 1
+		shown := shownResult{Name: id.name, Error: id.failed}
+		if hasContent {
+			shown.Response = result.object()
 		}
-
-		for _, report := range task.ToolReports {
-			if report.UserMessages > start {
-				reports = append(reports, report.Content)
-			}
-		}
-	}
-
-	for _, part := range r.parts() {
-		if part.Kind == wire.PartToolResult {
-			reports = append(reports, part.Content)
-		}
-	}
-	return reports
-}
-
-// unwrap returns what a tool has returned as a JSON object, and whether the report marks it as an error.
-func unwrap(report gjson.Result) (response string, failed bool) {
-	members, _ := findMembers(report, "response", "content", "status")
-	value, content, status := members[0], members[1], members[2]
-
-	// ADK 2.17 and kagent 0.10 report a "response", and LangGraph's Agent Server 0.16 a "content".
-	if !value.Exists() {
-		value = content
-	}
-
-	value, isMCPError := removeWrappers(value)
-	failed = isMCPError || status.Str == "error"
-
-	raw := cmp.Or(value.Raw, "null")
-	if value.Type == gjson.String && isJSON(value.Str) {
-		// The filter for the whole response has seen only a string here.
-		raw = decode.WithoutPrivateState(value.Str)
-	}
-
-	if !gjson.Parse(raw).IsObject() {
-		raw = `{"result":` + raw + "}"
-	}
-	return raw, failed
-}
-
-// removeWrappers returns the value inside the wrappers of MCP and ADK, and whether MCP marks it as an error.
-func removeWrappers(value gjson.Result) (inner gjson.Result, isError bool) {
-	members, count := findMembers(value, "result", "isError")
-	if marker := members[1]; marker.IsBool() {
-		isError = marker.Bool()
-		value = unwrapMCP(value)
-		members, count = findMembers(value, "result")
-	}
-
-	// ADK wraps all but an object in one whose only member is "result".
-	if count == 1 && members[0].Exists() {
-		return members[0], isError
-	}
-	return value, isError
-}
-
-// findMembers returns the first member with each name, and the number of all members. It reads the value once, whereas
-// each call of Get would read it again. Anything but an object has no members.
-func findMembers(value gjson.Result, names ...string) (found []gjson.Result, count int) {
-	found = make([]gjson.Result, len(names))
-	if !value.IsObject() {
-		return found, 0
-	}
-
-	for name, member := range value.ForEach {
-		count++
-		if i := slices.Index(names, name.Str); i >= 0 && !found[i].Exists() {
-			found[i] = member
-		}
-	}
-	return found, count
-}
-
-// unwrapMCP returns the structured content of an MCP CallToolResult, or else its only text.
-func unwrapMCP(result gjson.Result) gjson.Result {
-	if structured := result.Get("structuredContent"); structured.IsObject() {
-		return structured
-	}
-
-	text := result.Get("content.0.text")
-	if text.Exists() && !result.Get("content.1").Exists() {
-		return text
-	}
-	return result
-}
-
-// encodeToolResults returns a JSON list with one result on each line.
-func encodeToolResults(results []toolResult) []byte {
-	lines := make([][]byte, len(results))
-	for i, result := range results {
-		line, err := json.Marshal(result, encodeOptions)
-		if err != nil {
-			// The response is malformed, so it has matched nothing.
-			line, _ = json.Marshal(toolResult{Name: result.Name, Error: result.Error}, encodeOptions)
-		}
-		lines[i] = line
+		lines = append(lines, shown.encode())
 	}
 
 	return slices.Concat([]byte("["), bytes.Join(lines, []byte(",\n")), []byte("]"))
+}
+
+func (r shownResult) encode() []byte {
+	line, err := json.Marshal(r, encodeOptions)
+	if err != nil {
+		// The response is malformed, so it has matched nothing.
+		r.Response = nil
+		line, _ = json.Marshal(r, encodeOptions)
+	}
+	return line
 }

@@ -57,6 +57,8 @@ func (dec jobDecision) taskOutcomeAtDeletion() (v1alpha1.Phase, v1alpha1.Reason)
 		return v1alpha1.PhaseWorking, ""
 	case state == v1alpha1.TaskStateCompleted && dec.spec.Expect != nil:
 		return v1alpha1.PhaseFailed, v1alpha1.ReasonExpectationNotMet // or the job would have completed
+	case dec.status.Delivery.LastError.Code == wire.CodeFailedAfterWork:
+		return v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork
 	case state != v1alpha1.TaskStateCanceled:
 		report := classifyState(state)
 		return report.Phase, report.Reason

@@ -3,27 +3,45 @@
 
 package outbox
 
-import "github.com/delegation-dev/delegation-operator/api/v1alpha1"
+import (
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
 
-// Verdict is the outcome of comparing one response with a job's spec.expect.
+// Verdict is what a response with the agent's last word shows about a job's work.
 type Verdict struct {
-	// Generation is that of the job whose expectation was checked.
+	// Generation is that of the job whose spec was used.
 	Generation int64
-	// Unmet names the part that doesn't hold, without quoting the agent. It is empty if the expectation is met.
+
+	// Tools is the value for status.tools.
+	Tools []v1alpha1.ToolStatus
+	// MatchedError names an expected tool that has returned an error together with what the job expects of it.
+	MatchedError string
+	// Partial is true if further tools may have been reported in a part of the response that wasn't read.
+	Partial bool
+	// LatestReply is the intent of the latest reply in the task's history. It is Proceeds if there was no reply, and
+	// empty if the history doesn't tell.
+	LatestReply wire.Intent
+
+	// Unmet names the part of spec.expect that doesn't hold, without quoting the agent. It is empty if the expectation
+	// is met, or if the response doesn't report success.
 	Unmet string
-	// Tools is for the caller, which stores it with the results. It is nil unless a tool doesn't match.
-	Tools []byte
+	// ToolResults is for the caller, which stores it with the results. It is nil unless a tool doesn't match.
+	ToolResults []byte
 }
 
-// IsFor reports whether a verdict, which may be nil, is about the current expectation of a job.
+// IsFor reports whether a verdict, which may be nil, is about the current spec of a job.
 func (v *Verdict) IsFor(job *v1alpha1.Delegation) bool {
-	return v != nil && job.Spec.Expect != nil && v.Generation == job.Generation
+	return v != nil && v.Generation == job.Generation
 }
 
-// NeedsVerdict reports whether the caller has to set Verdict before it calls Next, given a job with spec.expect.
+// NeedsVerdict reports whether the caller has to set Verdict before it calls Next.
 func (r *CallResult) NeedsVerdict(job *v1alpha1.Delegation) bool {
-	completed := r.Task != nil && r.Task.State == v1alpha1.TaskStateCompleted
-	reportsSuccess := completed || r.DirectMessage != nil
+	hasEnded := r.DirectMessage != nil || (r.Task != nil && r.Task.State.Terminal())
+	return hasEnded && !r.ContentLost && !r.Verdict.IsFor(job)
+}
 
-	return reportsSuccess && !r.ContentLost && !r.Verdict.IsFor(job)
+// ReportsSuccess reports whether the response has a completed task or a direct message.
+func (r *CallResult) ReportsSuccess() bool {
+	return r.DirectMessage != nil || (r.Task != nil && r.Task.State == v1alpha1.TaskStateCompleted)
 }

@@ -4,36 +4,43 @@
 package outbox
 
 import (
+	"strings"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file is the only path from the agent's last word to a job's outcome. If the agent reports success, the job
-// completes only with the evidence that spec.expect names.
+// This file is the only path from the agent's last word to a job's outcome. task_evidence.go has the rules for what
+// spec.expect makes of that word.
 
 // applyEnd applies the end of the task, or a direct message, to the draft. result is the response that has brought it,
 // or nil if that is lost. A job that may still get a retry stays Pending.
 func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
-	if draft.reportsSuccess() {
-		dec.applyVerdict(draft, result)
-	}
-	if draft.hasUnmetExpectation() && draft.wasOverruled() {
-		dec.applyOverrule(draft)
-		return
-	}
+	verdict := dec.verdictOf(result)
 
-	retryPending := dec.applyRetryPolicy(draft)
-	if retryPending {
-		return
+	// The tools of a lost response were applied together with the task's state; see planUnstoredTask.
+	if result != nil {
+		dec.applyTools(draft, verdict)
+	}
+	if draft.reportsSuccess() && dec.spec.Expect != nil {
+		draft.Delivery.LastError = dec.checkExpectation(draft, verdict)
 	}
 
 	if draft.hasSucceeded() {
 		draft.applyReport(dec.explainCompletion(draft, result))
 		return
 	}
-	draft.applyReport(dec.explainEnd(draft))
+	if draft.wasOverruled() {
+		dec.applyOverrule(draft)
+		return
+	}
+
+	retryPending := dec.applyRetryPolicy(draft)
+	if !retryPending {
+		draft.applyReport(dec.explainEnd(draft))
+	}
 }
 
 // reportsSuccess reports whether an agent that has had its last word has completed the task, or responded without one.
@@ -41,52 +48,52 @@ func (s *statusDraft) reportsSuccess() bool {
 	return s.State == v1alpha1.TaskStateCompleted || s.TaskID == ""
 }
 
-// applyVerdict records in status.delivery.lastError which part of spec.expect doesn't hold, if any.
-func (dec jobDecision) applyVerdict(draft *statusDraft, result *CallResult) {
-	if dec.spec.Expect == nil {
-		return
-	}
-
-	unmet := "its results couldn't be read"
-	if result != nil && result.Verdict.IsFor(dec.Delegation) {
-		unmet = result.Verdict.Unmet
-	}
-
-	if unmet != "" {
-		draft.Delivery.LastError = v1alpha1.DeliveryError{Code: wire.CodeExpectationNotMet, Message: shorten(unmet)}
-	}
-}
-
 func (s *statusDraft) hasSucceeded() bool {
-	return s.reportsSuccess() && !s.hasUnmetExpectation()
+	code := s.Delivery.LastError.Code
+	return s.reportsSuccess() && code != wire.CodeExpectationNotMet && code != wire.CodeApprovalRejected
 }
 
-func (s *statusDraft) hasUnmetExpectation() bool {
-	return s.Delivery.LastError.Code == wire.CodeExpectationNotMet
+// hasFailed reports whether the agent has failed or rejected the task.
+func (s *statusDraft) hasFailed() bool {
+	return s.State == v1alpha1.TaskStateFailed || s.State == v1alpha1.TaskStateRejected
+}
+
+func (s *statusDraft) hasFailedAfterWork() bool {
+	return s.Delivery.LastError.Code == wire.CodeFailedAfterWork
 }
 
 // wasOverruled reports whether a user has found the work of this task done. An unfinished job has such a resolution
-// from its journal, after a restore without the status.
+// from its journal, after a receipt or a restore without the status.
 func (s *statusDraft) wasOverruled() bool {
 	resolution := s.Delivery.Resolution
 	return resolution != nil && resolution.Action == v1alpha1.ResolutionDone && resolution.TaskID == s.TaskID
 }
 
-// applyOverrule completes a job despite its unmet expectation. The draft must have the user's resolution.
+// applyOverrule completes a job despite its verdict. The draft must have the user's resolution.
 func (dec jobDecision) applyOverrule(draft *statusDraft) {
 	draft.Delivery.LastError = v1alpha1.DeliveryError{}
 	draft.applyReport(dec.explainResolution(text.Done, draft))
 }
 
-// explainCompletion builds the report for a job that completes, with a hint if its work may be missing. result may be
-// nil.
+// explainCompletion builds the report for a job that completes. A tool that ran too often doesn't fail the job, since it
+// may have a key that makes the repetition harmless. result may be nil.
 func (dec jobDecision) explainCompletion(draft *statusDraft, result *CallResult) *record.Report {
-	question := draft.LatestQuestion()
-	wasRejected := question != nil && question.IsReplied() && question.Reply.Rejection
+	report := dec.explainSuccess(draft, result)
+
+	if repeated := dec.describeRepeatedTool(draft); repeated != "" {
+		report.Summary = strings.TrimSuffix(repeated+"; "+report.Summary, "; ")
+		report.Message = text.AppendSentence(report.Message, "The tool "+repeated)
+	}
+	return report
+}
+
+// explainSuccess restates the agent's report of success, with a hint if the work may be missing.
+func (dec jobDecision) explainSuccess(draft *statusDraft, result *CallResult) *record.Report {
+	rejection := draft.rejectingReply()
 
 	switch {
-	case wasRejected:
-		return dec.explain(text.CompletedAfterRejection, "reply", question.Reply.Name)
+	case rejection != nil:
+		return dec.explain(text.CompletedAfterRejection, "reply", rejection.Name)
 	case result != nil && draft.lacksResult(result):
 		// VoltAgent 2.10 completes a task that way when a tool needs approval; see docs/contributing/frameworks.md.
 		return dec.explain(text.NoResult)

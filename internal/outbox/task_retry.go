@@ -24,11 +24,11 @@ const maxRetryHistory = 100
 // retry may already exist at the agent. This way a failure phase is always final. It reports whether it kept the job
 // Pending.
 func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
-	if !draft.State.Terminal() || draft.hasSucceeded() {
+	if !draft.State.Terminal() {
 		return false
 	}
 
-	if policy := dec.spec.Retry; policy != nil && draft.State == v1alpha1.TaskStateFailed {
+	if policy := dec.spec.Retry; policy != nil && dec.hasRetryableFailure(draft) {
 		// Round up, because the status stores whole seconds.
 		due := stampTime(dec.Now.Add(policy.Backoff.Duration + time.Second - time.Nanosecond))
 		if dec.canRetryAutomatically(due.Time) {
@@ -46,6 +46,12 @@ func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
 
 	draft.applyReport(dec.explain(text.FindingRetry, "task", draft.TaskID))
 	return true
+}
+
+// hasRetryableFailure reports whether spec.retry covers the way in which the task has ended. If the work is done, the job
+// must also have declared, with onUnknown: Resend, that it may run twice.
+func (dec jobDecision) hasRetryableFailure(draft *statusDraft) bool {
+	return draft.State == v1alpha1.TaskStateFailed && (!draft.hasFailedAfterWork() || dec.resendsUnknown())
 }
 
 // canRetryAutomatically reports whether spec.retry allows another task to start at the given time.
@@ -105,10 +111,12 @@ func (dec jobDecision) planRetry() Step {
 		due = latest(due, scheduled.Time)
 	}
 
-	// Check the policy again, because spec.notAfter may have passed or a duplicate appeared in the meantime.
-	allowed := scheduled != nil && dec.status.State == v1alpha1.TaskStateFailed && dec.canRetryAutomatically(due)
-
+	// Check everything again. In the meantime, spec.expect may have gained a tool that has succeeded, spec.notAfter may
+	// have passed, or a duplicate appeared.
 	draft := dec.newDraft()
+	dec.applyTools(draft, &Verdict{})
+	allowed := scheduled != nil && dec.hasRetryableFailure(draft) && dec.canRetryAutomatically(due)
+
 	switch {
 	case !allowed:
 		draft.applyReport(dec.explainEnd(draft))
@@ -249,6 +257,10 @@ func reasonForRetry(status *v1alpha1.DelegationStatus) v1alpha1.Reason {
 	switch {
 	case status.Phase.Finished():
 		return status.Reason()
+	case status.Delivery.LastError.Code == wire.CodeFailedAfterWork:
+		return v1alpha1.ReasonFailedAfterWork
+	case status.Delivery.LastError.Code == wire.CodeApprovalRejected:
+		return v1alpha1.ReasonApprovalRejected
 	case status.State == v1alpha1.TaskStateCompleted:
 		return v1alpha1.ReasonExpectationNotMet
 	case status.State.Terminal():

@@ -346,7 +346,7 @@ func (e *End) isValid() bool {
 }
 
 func isFinal(reason v1alpha1.Reason) bool {
-	return reason.Class() == v1alpha1.ClassReady || reason.Class() == v1alpha1.ClassFailed
+	return reason.Class() == v1alpha1.ClassReady || reason.Class().Unsuccessful()
 }
 
 // fitsStatus reports whether the values that the operator copies to the status would pass API validation. Only a

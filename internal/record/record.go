@@ -191,7 +191,8 @@ func HasDirectResponse(status *v1alpha1.DelegationStatus) bool {
 
 // IsReportedSuccess reports whether an outcome follows a report of success, whether or not that has met spec.expect.
 func IsReportedSuccess(phase v1alpha1.Phase, reason v1alpha1.Reason) bool {
-	return phase == v1alpha1.PhaseCompleted || reason == v1alpha1.ReasonExpectationNotMet
+	lacksEvidence := reason == v1alpha1.ReasonExpectationNotMet || reason == v1alpha1.ReasonApprovalRejected
+	return phase == v1alpha1.PhaseCompleted || lacksEvidence
 }
 
 // IsFinished is equivalent to Read(d).Lifecycle.IsFinished(), but parses the journal only if the job has failed.

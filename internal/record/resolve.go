@@ -33,7 +33,7 @@ func (r *Record) NextResolution(action v1alpha1.ResolutionAction) v1alpha1.Resol
 // ExplainRefusedResolution returns why the operator ignores a resolution, or an empty string if it applies. Whether a
 // task can be adopted also depends on the agent.
 func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string {
-	if r.HasUnmetExpectation() && resolution.Action == v1alpha1.ResolutionDone {
+	if r.CanOverrule() && resolution.Action == v1alpha1.ResolutionDone {
 		return r.explainStaleResolution(resolution)
 	}
 	if r.Lifecycle != Active {
@@ -60,10 +60,17 @@ func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string
 	return r.explainStaleResolution(resolution)
 }
 
-// HasUnmetExpectation reports whether a job has failed because of spec.expect, and no retry is pending. Unlike any
-// other finished job, it can still be resolved as Done.
-func (r *Record) HasUnmetExpectation() bool {
-	return r.Lifecycle.IsFinished() && r.Status.Reason() == v1alpha1.ReasonExpectationNotMet
+// CanOverrule reports whether a job has failed with a reason that rests on spec.expect, and no retry is pending. Unlike
+// any other finished job, it can still be resolved as Done.
+func (r *Record) CanOverrule() bool {
+	return r.Lifecycle.IsFinished() && slices.Contains(verdictReasons, r.Status.Reason())
+}
+
+// verdictReasons are the reasons that follow from comparing an ended task with spec.expect.
+var verdictReasons = []v1alpha1.Reason{
+	v1alpha1.ReasonExpectationNotMet,
+	v1alpha1.ReasonFailedAfterWork,
+	v1alpha1.ReasonApprovalRejected,
 }
 
 // explainStaleResolution returns why a resolution is about an earlier situation, or an empty string if it isn't.

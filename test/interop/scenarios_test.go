@@ -74,7 +74,7 @@ func (r *trial) evidenceOfShipment() *v1alpha1.Expectation {
 // shopResult is what a tool of the shop's agent returns after it has set an order's state.
 func shopResult(tool, order, state string) v1alpha1.ExpectedTool {
 	response := fmt.Appendf(nil, `{"order": %q, "state": %q}`, order, state)
-	return v1alpha1.ExpectedTool{Name: tool, Response: apiextensionsv1.JSON{Raw: response}}
+	return v1alpha1.ExpectedTool{Name: tool, Response: &apiextensionsv1.JSON{Raw: response}}
 }
 
 func shipSlowly(r *trial) string {

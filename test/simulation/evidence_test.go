@@ -34,7 +34,7 @@ func (e evidence) expectation() *v1alpha1.Expectation {
 
 	switch e {
 	case toolEvidence:
-		return &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: "pay", Response: paid}}}
+		return &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: "pay", Response: &paid}}}
 	case dataEvidence:
 		return &v1alpha1.Expectation{Data: &paid}
 	case textEvidence:

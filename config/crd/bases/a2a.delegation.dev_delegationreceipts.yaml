@@ -91,6 +91,12 @@ spec:
                 description: delegation is the name of the deleted job.
                 maxLength: 253
                 type: string
+              expectationDigest:
+                description: |-
+                  expectationDigest is the SHA-256 of the job's spec.expect, and absent if it had none. If the task is gone, a later
+                  job with a different expectation doesn't inherit the phase Completed, unless a user has marked the job as done.
+                maxLength: 128
+                type: string
               journal:
                 description: |-
                   journal is the journal from which a later job continues, as JSON.

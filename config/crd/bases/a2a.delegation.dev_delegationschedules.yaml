@@ -322,7 +322,9 @@ spec:
                         description: |-
                           expect names the evidence of the job's work. If the agent reports success without it, the job is Failed with the
                           reason ExpectationNotMet. The work may have been done then, so retry doesn't apply.
-                          It is limited to 8 KiB. Changing it doesn't affect a Delegation that has finished.
+                          If the task fails after an expected tool has succeeded, the reason is FailedAfterWork.
+                          It is limited to 8 KiB. Changing it doesn't affect a Delegation that has failed. It can't be added or changed once
+                          the job is Completed, unless a user has marked the job as done.
                         minProperties: 1
                         properties:
                           data:
@@ -343,24 +345,33 @@ spec:
                               tools are results that the agent's framework must have reported for this task. Unlike data and text, a model
                               can't make them up. Not every framework reports its tools.
                             items:
-                              description: ExpectedTool is one result of a tool.
+                              description: |-
+                                ExpectedTool is one call of a tool that has to succeed. A call hasn't succeeded if its result is marked as an error,
+                                has a non-empty member "error" or the status "error", or is a framework's placeholder or rejection.
                               properties:
                                 name:
-                                  description: name is the name of the tool.
+                                  description: |-
+                                    name is the name of the tool. Without response and text, any call that has succeeded is evidence, unless the
+                                    task's latest reply was a rejection.
                                   maxLength: 128
                                   minLength: 1
                                   type: string
                                 response:
                                   description: |-
                                     response is a pattern for what the tool returned, without ADK's or MCP's wrapper, and with JSON text parsed.
-                                    Anything but an object appears as {result: VALUE}. A report that is marked as an error never matches.
-                                    It is required, because a call that was rejected or has failed is reported under the same name.
+                                    Anything but an object appears as {result: VALUE}. An error is never evidence, so a pattern can't expect one.
                                   minProperties: 1
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
+                                text:
+                                  description: text must occur in the result of a
+                                    tool that returns text instead of JSON. The comparison
+                                    is case-sensitive.
+                                  maxLength: 256
+                                  minLength: 1
+                                  type: string
                               required:
                               - name
-                              - response
                               type: object
                             maxItems: 16
                             minItems: 1
@@ -613,7 +624,8 @@ spec:
                       retry:
                         description: |-
                           retry runs the job again if the agent reports its task as failed. A failed task may have done part of its work.
-                          With onUnknown: Resend, it also runs the job again if the agent loses the task, which may have done all of it.
+                          It doesn't apply if a tool that expect names has succeeded, or if the agent loses the task, unless onUnknown: Resend
+                          declares that the job may run twice.
                           The Delegation is Pending in between, and Failed only after the last retry.
                           Changing it doesn't restart a Delegation that has finished.
                         properties:

@@ -294,7 +294,25 @@ func (c *Client) GetTask(ctx context.Context, taskID string) wire.Result {
 		}
 	}
 
+	if task := result.Task; task != nil && task.State.Terminal() && c.fillsHistoryLength(task) {
+		return c.getWholeHistory(ctx, result)
+	}
 	return result
+}
+
+// getWholeHistory reads an ended task again, without a historyLength, because the evidence of its work may be in the
+// part that was cut. LangGraph's Agent Server 0.16 refuses a length above 10, but returns everything without one.
+func (c *Client) getWholeHistory(ctx context.Context, cut wire.Result) wire.Result {
+	whole := c.callTask(ctx, cut.Task.ID, &a2a.GetTaskRequest{ID: a2a.TaskID(cut.Task.ID)})
+
+	hasWholeHistory := whole.Task != nil && whole.Task.State.Terminal() && len(whole.Task.History) >= len(cut.Task.History)
+	maySucceedLater := whole.Task == nil && whole.Outcome != wire.Refused && whole.Code != wire.CodeResponseTooLarge
+	if hasWholeHistory || maySucceedLater {
+		return whole
+	}
+
+	cut.Task.HistoryCut = true
+	return cut
 }
 
 // Ping checks whether the agent is up; see [wire.Result.ServerResponded]. It asks for a task that doesn't exist. That

@@ -184,3 +184,9 @@ func (c *Client) hasFullHistory(task *wire.Task) bool {
 
 	return len(task.History) > 0 && returned < requested
 }
+
+// fillsHistoryLength reports whether the length that the client asks for may have cut a task's history.
+func (c *Client) fillsHistoryLength(task *wire.Task) bool {
+	requested := historyLengths[c.historyLengthIndex.Load()]
+	return requested > 0 && len(task.History)+len(task.OtherTasksHistory) >= requested
+}

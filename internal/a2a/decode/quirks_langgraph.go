@@ -33,6 +33,12 @@ func isLangGraphInterrupt(task *wire.Task) bool {
 	return isLangGraphTask(task) && task.State.Interrupted()
 }
 
+// hidesReplies reports whether a task's history may lack its replies. The server's history is the graph's list of
+// messages, which never gets the value that resumes an interrupt.
+func hidesReplies(task *wire.Task) bool {
+	return isLangGraphTask(task)
+}
+
 // hasLangGraphStockMessage reports whether a task's status message is the server's placeholder. Another agent may mean
 // those words.
 func hasLangGraphStockMessage(task *wire.Task) bool {

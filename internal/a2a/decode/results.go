@@ -39,8 +39,8 @@ func decodeResults(rawTask Object, task *wire.Task) {
 	if task.State.Interrupted() {
 		decodeQuestion(rawTask, task)
 	}
-	if task.State == v1alpha1.TaskStateCompleted {
-		decodeToolReports(rawTask, task)
+	if task.State.Terminal() {
+		decodeEvidence(rawTask, task)
 	}
 	if needsMessageFromHistory(task) {
 		decoder.addMessageFromHistory(rawTask)

@@ -6,15 +6,17 @@ package decode
 import (
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // This file finds the results of tools in a task's history. They are evidence of the task's work, so it goes only by
 // marks that a model's text can't produce, and skips the messages of clients and of other tasks.
 
-// decodeToolReports adds the reports to a task whose user messages are already decoded.
-func decodeToolReports(rawTask Object, task *wire.Task) {
+// decodeEvidence sets ToolReports and LastMessage of a task whose user messages are already decoded.
+func decodeEvidence(rawTask Object, task *wire.Task) {
 	userMessages := 0
+	var lastUserMessage Object
 
 	rawTask.ForEach("history", func(value gjson.Result) bool {
 		message := AsObject(value)
@@ -24,12 +26,40 @@ func decodeToolReports(rawTask Object, task *wire.Task) {
 
 		if userMessages < len(task.UserMessages) && task.UserMessages[userMessages].ID == message.Text("messageId") {
 			userMessages++
+			lastUserMessage = message
 		}
 		if message.Has("role") && !hasUserRole(message) {
 			addToolReports(task, message, userMessages)
 		}
 		return len(task.ToolReports) < maxParts
 	})
+
+	if !hidesReplies(task) {
+		task.LastMessage = decodeIntent(lastUserMessage)
+	}
+}
+
+// decodeIntent returns the intent of a user message, which may be nil.
+func decodeIntent(message Object) wire.Intent {
+	parts, _ := decodeParts(message, maxParts)
+	if len(parts) == 0 {
+		return ""
+	}
+
+	var texts []string
+	var data [][]byte
+	for _, part := range parts {
+		if part.IsData() {
+			data = append(data, part.Content)
+		} else if part.Text {
+			texts = append(texts, string(part.Content))
+		}
+	}
+
+	if forms.Rejects(texts, data) {
+		return wire.Rejects
+	}
+	return wire.Proceeds
 }
 
 func addToolReports(task *wire.Task, message Object, userMessages int) {

@@ -40,8 +40,20 @@ var kagentDecisions = []string{"approve", "reject", "batch"}
 
 // IsRejection reports whether a reply rejects: with the word reject, or with the data that Encode writes for that.
 func IsRejection(reply v1alpha1.MessageTemplate) bool {
-	firstLine, _, _ := strings.Cut(joinLines(inlineTexts(reply.Parts)), "\n")
-	return ParseDecision(firstLine) == Reject || slices.ContainsFunc(reply.Parts, hasRejection)
+	var data [][]byte
+	for _, part := range reply.Parts {
+		if hasData(part) {
+			data = append(data, part.Data.Raw)
+		}
+	}
+
+	return Rejects(inlineTexts(reply.Parts), data)
+}
+
+// Rejects is like [IsRejection], for the texts and the JSON of the data parts of a message in a task's history.
+func Rejects(texts []string, data [][]byte) bool {
+	firstLine, _, _ := strings.Cut(joinLines(texts), "\n")
+	return ParseDecision(firstLine) == Reject || slices.ContainsFunc(data, hasRejection)
 }
 
 // rejections has the value with which each form rejects, by its path in the data.
@@ -53,11 +65,8 @@ var rejections = map[string]string{
 	"interruptResponse.response": "false",    // Strands
 }
 
-func hasRejection(part v1alpha1.Part) bool {
-	if part.Data == nil {
-		return false
-	}
-	data := gjson.ParseBytes(part.Data.Raw)
+func hasRejection(raw []byte) bool {
+	data := gjson.ParseBytes(raw)
 
 	// LangGraph wraps the value, and may address it to an interrupt.
 	if resume := data.Get("resume"); resume.Exists() {

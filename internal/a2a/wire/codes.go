@@ -63,8 +63,12 @@ const (
 	CodeGatewayTimeout     Code = "GatewayTimeout"
 )
 
-// CodeExpectationNotMet is for a task that has completed without the evidence that its job expects.
-const CodeExpectationNotMet Code = "ExpectationNotMet"
+// Codes for an ended task that doesn't meet its job's expectation. Each has the meaning of the reason with its name.
+const (
+	CodeExpectationNotMet Code = "ExpectationNotMet"
+	CodeFailedAfterWork   Code = "FailedAfterWork"
+	CodeApprovalRejected  Code = "ApprovalRejected"
+)
 
 // Codes for replays and lookups.
 const (

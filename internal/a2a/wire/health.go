@@ -91,6 +91,8 @@ var healthByCode = map[Code]Health{
 	CodeListingIncomplete:       Up,
 	CodeLookupUnsupported:       Up,
 	CodeExpectationNotMet:       Up,
+	CodeFailedAfterWork:         Up,
+	CodeApprovalRejected:        Up,
 }
 
 // gatewayStatuses are the HTTP statuses with which a gateway reports an outage.

@@ -45,8 +45,12 @@ type Task struct {
 	// UserMessages are the messages in History that clients sent, in order and without duplicates.
 	UserMessages []UserMessage
 	// ToolReports are the results of tools that the agent's messages in History report. They are read only for a
-	// completed task.
+	// task that has ended.
 	ToolReports []ToolReport
+	// LastMessage is what the last of UserMessages does. Like ToolReports, it is read only for a task that has ended.
+	LastMessage Intent
+	// HistoryCut is true if the history fills the length that the client asked for, and the rest couldn't be read.
+	HistoryCut bool
 
 	// Artifacts are the task's results.
 	Artifacts []Artifact
@@ -143,6 +147,15 @@ type ToolReport struct {
 	// UserMessages is how many of the task's UserMessages precede the report.
 	UserMessages int
 }
+
+// Intent indicates whether a client's message rejects what the agent has asked. It is empty if that can't be read.
+type Intent string
+
+// The intents of a message.
+const (
+	Rejects  Intent = "Rejects"
+	Proceeds Intent = "Proceeds"
+)
 
 // UserMessage is a client's message, as it appears in a task's history.
 type UserMessage struct {

@@ -50,7 +50,7 @@ func (w Writer) Report(reason v1alpha1.Reason, message string) v1alpha1.Reason {
 		ready = metav1.ConditionTrue
 	}
 	reconciling := class == v1alpha1.ClassInProgress
-	stalled := class == v1alpha1.ClassNeedsAttention || class == v1alpha1.ClassFailed
+	stalled := class == v1alpha1.ClassNeedsAttention || class.Unsuccessful()
 
 	w.Set(v1alpha1.ConditionReady, ready, reason, message)
 	w.SetIf(reconciling, v1alpha1.ConditionReconciling, reason, message)

@@ -73,6 +73,36 @@ var (
 		message: "expectation not met: the agent reports success, but {cause}. The work may have been done",
 	}
 
+	RejectedAfterWork = Template{
+		reason:  v1alpha1.ReasonExpectationNotMet,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "rejected by {reply}, but {tool} returned no error",
+		message: "rejected by {reply}, but {tool} returned no error, so part of the work may have been done. " +
+			"The agent reports success, but {cause}",
+	}
+
+	ApprovalRejected = Template{
+		reason:  v1alpha1.ReasonApprovalRejected,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "rejected by {reply}",
+		message: "rejected by {reply}: the task has ended without the evidence that the job expects",
+	}
+
+	FailedAfterWork = Template{
+		reason:  v1alpha1.ReasonFailedAfterWork,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "failed after work: {work}",
+		message: "failed after work: {work}, and a retry may repeat it. Afterwards, {state}",
+	}
+
+	InheritedUnchecked = Template{
+		reason:  v1alpha1.ReasonExpectationNotMet,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "expectation not met: it can no longer be checked",
+		message: "expectation not met: a deleted job with this messageId has completed without this expectation, " +
+			"and the agent can't return its results again. The work may have been done",
+	}
+
 	TaskLost = Template{
 		reason:  v1alpha1.ReasonTaskNotFound,
 		phase:   v1alpha1.PhaseFailed,

@@ -273,7 +273,11 @@ func Expectation(d *v1alpha1.Delegation) []Fact {
 
 	var facts []Fact
 	for _, tool := range expected.Tools {
-		facts = append(facts, Fact{"tool " + Line(tool.Name, maxQuoted), formatPattern(tool.Response.Raw)})
+		pattern := ""
+		if tool.Response != nil {
+			pattern = formatPattern(tool.Response.Raw)
+		}
+		facts = append(facts, Fact{"tool " + Line(tool.Name, maxQuoted), pattern})
 	}
 	if expected.Data != nil {
 		facts = append(facts, Fact{"data", formatPattern(expected.Data.Raw)})

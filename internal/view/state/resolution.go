@@ -39,7 +39,7 @@ func IsMarkedDone(d *v1alpha1.Delegation) bool {
 
 // HasUnmetExpectation reports whether a job has failed because of spec.expect, and can be marked as done or retried.
 func HasUnmetExpectation(d *v1alpha1.Delegation) bool {
-	return record.CanRetry(d) && record.Read(d).HasUnmetExpectation()
+	return record.CanRetry(d) && record.Read(d).CanOverrule()
 }
 
 // IsOverruled reports whether a job was marked as done after it had failed its expectation, and so has kept its

@@ -216,7 +216,9 @@ spec:
                 description: |-
                   expect names the evidence of the job's work. If the agent reports success without it, the job is Failed with the
                   reason ExpectationNotMet. The work may have been done then, so retry doesn't apply.
-                  It is limited to 8 KiB. Changing it doesn't affect a Delegation that has finished.
+                  If the task fails after an expected tool has succeeded, the reason is FailedAfterWork.
+                  It is limited to 8 KiB. Changing it doesn't affect a Delegation that has failed. It can't be added or changed once
+                  the job is Completed, unless a user has marked the job as done.
                 minProperties: 1
                 properties:
                   data:
@@ -236,24 +238,32 @@ spec:
                       tools are results that the agent's framework must have reported for this task. Unlike data and text, a model
                       can't make them up. Not every framework reports its tools.
                     items:
-                      description: ExpectedTool is one result of a tool.
+                      description: |-
+                        ExpectedTool is one call of a tool that has to succeed. A call hasn't succeeded if its result is marked as an error,
+                        has a non-empty member "error" or the status "error", or is a framework's placeholder or rejection.
                       properties:
                         name:
-                          description: name is the name of the tool.
+                          description: |-
+                            name is the name of the tool. Without response and text, any call that has succeeded is evidence, unless the
+                            task's latest reply was a rejection.
                           maxLength: 128
                           minLength: 1
                           type: string
                         response:
                           description: |-
                             response is a pattern for what the tool returned, without ADK's or MCP's wrapper, and with JSON text parsed.
-                            Anything but an object appears as {result: VALUE}. A report that is marked as an error never matches.
-                            It is required, because a call that was rejected or has failed is reported under the same name.
+                            Anything but an object appears as {result: VALUE}. An error is never evidence, so a pattern can't expect one.
                           minProperties: 1
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        text:
+                          description: text must occur in the result of a tool that
+                            returns text instead of JSON. The comparison is case-sensitive.
+                          maxLength: 256
+                          minLength: 1
+                          type: string
                       required:
                       - name
-                      - response
                       type: object
                     maxItems: 16
                     minItems: 1
@@ -536,9 +546,10 @@ spec:
                       With Adopt, the operator tracks the task in taskId as this Delegation's task.
                       With Resend, it sends the message once more, which may create a second task.
                       Done confirms that the user has verified that the work was done. The Delegation is Completed, without results.
-                      Done also applies to a job that has failed with the reason ExpectationNotMet, which keeps its results.
+                      Done also applies to a job that has failed with the reason ExpectationNotMet, FailedAfterWork or ApprovalRejected,
+                      which keeps its results.
                       For a reply, Done also marks the question as replied.
-                      With the approver policy, Done requires the approve verb, except for a job in the Unknown phase.
+                      With the approver policy, Done requires the approve verb, except for a job that is Unknown or ExpectationNotMet.
                       Abandon gives up. The Delegation is Failed, and a retry must be forced.
                       Neither Done nor Abandon calls the agent, so a running task continues.
                     enum:
@@ -598,7 +609,8 @@ spec:
               retry:
                 description: |-
                   retry runs the job again if the agent reports its task as failed. A failed task may have done part of its work.
-                  With onUnknown: Resend, it also runs the job again if the agent loses the task, which may have done all of it.
+                  It doesn't apply if a tool that expect names has succeeded, or if the agent loses the task, unless onUnknown: Resend
+                  declares that the job may run twice.
                   The Delegation is Pending in between, and Failed only after the last retry.
                   Changing it doesn't restart a Delegation that has finished.
                 properties:
@@ -1085,7 +1097,7 @@ spec:
                   lastError:
                     description: |-
                       lastError describes why the latest attempt or lookup failed. It is absent once the agent has the message,
-                      unless it names the part of spec.expect that doesn't hold.
+                      unless it records why the ended task doesn't meet spec.expect.
                     properties:
                       code:
                         description: code is a machine-readable cause, such as ConnectionFailed,
@@ -1659,6 +1671,41 @@ spec:
                   It counts as a result: it is absent unless spec.output.store is ConfigMap, and expires with the output's TTL.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              tools:
+                description: |-
+                  tools counts the calls of each tool that the agent's framework has reported for the task. It is set when the task
+                  ends, and lists at most 32 tools, those of spec.expect first. A tool that isn't listed may still have run.
+                  Unless spec.output.store is ConfigMap, it lists only tools that have succeeded or are expected, because a model can
+                  put data into the name of a tool that doesn't exist.
+                items:
+                  description: |-
+                    ToolStatus counts the calls of one tool. Calls are told apart by their ids, so a tool counts once if its framework
+                    reports none.
+                  properties:
+                    failed:
+                      description: failed is the number of calls that have returned
+                        an error, or weren't approved.
+                      format: int32
+                      maximum: 2147483647
+                      minimum: 0
+                      type: integer
+                    name:
+                      description: name is the name of the tool.
+                      maxLength: 128
+                      type: string
+                    succeeded:
+                      description: succeeded is the number of calls that have returned
+                        without an error.
+                      format: int32
+                      maximum: 2147483647
+                      minimum: 0
+                      type: integer
+                  required:
+                  - name
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
             x-kubernetes-map-type: atomic
         required:
@@ -1688,6 +1735,13 @@ spec:
             ''message is immutable: nothing was sent yet, so delete this Delegation
             and apply it again'''
           rule: self.spec.message == oldSelf.spec.message
+        - fieldPath: .spec.expect
+          message: 'the job has completed, so this expectation would never be checked:
+            leave expect as it was, or remove it'
+          rule: '!has(self.spec.expect) || (has(oldSelf.spec.expect) && self.spec.expect
+            == oldSelf.spec.expect) || oldSelf.?status.?phase.orValue(''none'') !=
+            ''Completed'' || oldSelf.?status.?delivery.?resolution.?action.orValue(''none'')
+            == ''Done'''
     selectableFields:
     - jsonPath: .status.phase
     - jsonPath: .spec.agentRef.name
