@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
@@ -122,6 +124,64 @@ func TestExpectedTools(t *testing.T) {
 	})
 }
 
+func TestExpectedToolByNameOrText(t *testing.T) {
+	const (
+		byName       = `{"tools":[{"name":"refund"}]}`
+		byText       = `{"tools":[{"name":"refund","text":"Refunded order"}]}`
+		notSucceeded = "no call of the tool refund has succeeded"
+	)
+
+	runCheckCases(t, map[string]checkCase{
+		"any result that is no error is evidence for a name": {
+			expect: byName,
+			task:   history(jobMessage, reports("refund", `null`)),
+		},
+		"an empty member error is no error": {
+			expect: byName,
+			task:   history(jobMessage, reports("refund", `{"error":null}`)),
+		},
+		"a member error makes a result an error": {
+			expect:    byName,
+			task:      history(jobMessage, reports("refund", `{"error":"card declined"}`)),
+			wantCause: notSucceeded,
+		},
+		"the status error makes a result an error": {
+			expect:    byName,
+			task:      history(jobMessage, reports("refund", `"{\"status\": \"ERROR\"}"`)),
+			wantCause: notSucceeded,
+		},
+		"an exception that ADK's reflect plugin has caught is an error": {
+			expect:    byName,
+			task:      history(jobMessage, reports("refund", `{"response_type":"ERROR_HANDLED_BY_REFLECT_AND_RETRY_PLUGIN"}`)),
+			wantCause: notSucceeded,
+		},
+		"kagent's placeholder is no success": {
+			expect:    byName,
+			task:      history(jobMessage, reports("refund", `{"status":"confirmation_requested","tool":"refund"}`)),
+			wantCause: notSucceeded,
+		},
+		"kagent's rejection is no success": {
+			expect:    byName,
+			task:      history(jobMessage, reports("refund", `{"result":"Tool call was rejected by user."}`)),
+			wantCause: notSucceeded,
+		},
+		"a pattern can't expect an error": {
+			expect:    `{"tools":[{"name":"refund","response":{"error":"card declined"}}]}`,
+			task:      history(jobMessage, reports("refund", `{"error":"card declined"}`)),
+			wantCause: "no result of the tool refund matches",
+		},
+		"a text may be anywhere in the tool's text": {
+			expect: byText,
+			task:   history(jobMessage, reports("refund", `{"result":"Done. Refunded order 17."}`)),
+		},
+		"a text doesn't match the members of an object": {
+			expect:    byText,
+			task:      history(jobMessage, reports("refund", `{"state":"failed","hint":"Refunded order"}`)),
+			wantCause: "no result of the tool refund matches",
+		},
+	})
+}
+
 func TestExpectedData(t *testing.T) {
 	const done = `{"data":{"done":true}}`
 
@@ -203,7 +263,7 @@ func TestAFailureShowsOnlyTheResultsOfTheExpectedTools(t *testing.T) {
 	failure := expect.Check(parseExpectation(t, refunded), readResponse(task))
 
 	assert.Equal(t, "tools", string(failure.Tools), `[{"name":"logs"},
-{"name":"refund","response":{"error":"<denied>","rawAuthCredential":{}}}]`)
+{"name":"refund","response":{"error":"<denied>","rawAuthCredential":{}},"error":true}]`)
 }
 
 func TestTheToolsOfLangGraphsAgentServerAreRead(t *testing.T) {
@@ -214,30 +274,47 @@ func TestTheToolsOfLangGraphsAgentServerAreRead(t *testing.T) {
 	failure := expect.Check(parseExpectation(t, `{"tools":[{"name":"ship","response":{"a":1}}]}`), expect.Response{Result: &result})
 
 	assert.Contains(t, "tools", string(failure.Tools), `{"name":"ship","response":{`)
+	assert.Same(t, "the latest reply, which this server hides", expect.Response{Result: &result}.LatestReply(), "")
 }
 
-// BenchmarkCheck checks responses of 3 MiB, in shapes that are expensive to decode.
-func BenchmarkCheck(b *testing.B) {
+// BenchmarkEvidence reads responses of 3 MiB, in shapes that are expensive to decode. Every job pays for counting, so
+// that should cost at most half as much as decoding.
+func BenchmarkEvidence(b *testing.B) {
 	const size = 3 << 20
 	rows := `{"rows":[` + strings.Repeat(`{"a":[1]},`, size/10) + `0],"order":"18"}`
-	report := reports("refund", `{"order":"18"}`)
+
+	var calls []string
+	for length := 0; length < size; length += len(calls[0]) {
+		calls = append(calls, reportsCall(fmt.Sprint("c-", length), "refund", `{"order":"18"}`))
+	}
 
 	benchmarks := map[string]checkCase{
 		"one large tool result":   {expect: refunded, task: history(reports("refund", rows))},
-		"many small tool results": {expect: refunded, task: history(strings.Repeat(report+",", size/len(report)) + report)},
+		"one large JSON text":     {expect: refunded, task: history(reports("refund", strconv.Quote(rows)))},
+		"many small tool results": {expect: refunded, task: history(calls...)},
 		"data":                    {expect: `{"data":{"order":"17"}}`, task: answers("Done. " + rows)},
 		"text":                    {expect: `{"text":"refunded"}`, task: answers(strings.Repeat("refunde ", size/8))},
 	}
 
 	for name, bc := range benchmarks {
-		b.Run(name, func(b *testing.B) {
-			expected := parseExpectation(b, bc.expect)
-			response := readResponse(bc.task)
-			b.ReportAllocs()
+		spec := &v1alpha1.JobSpec{Expect: parseExpectation(b, bc.expect)}
+		response := readResponse(bc.task)
 
+		b.Run(name+"/decode", func(b *testing.B) {
 			for b.Loop() {
+				decodeTask(bc.task)
+			}
+		})
+		b.Run(name+"/count", func(b *testing.B) {
+			for b.Loop() {
+				expect.CountTools(&v1alpha1.JobSpec{}, response)
+			}
+		})
+		b.Run(name+"/count and check", func(b *testing.B) {
+			for b.Loop() {
+				expect.CountTools(spec, response)
 				response.MainResult = results.MainContent(response.Result, nil)
-				if expect.Check(expected, response) == nil {
+				if expect.Check(spec.Expect, response) == nil {
 					b.Fatal("the expectation is met; want all of the response to be searched")
 				}
 			}
@@ -274,8 +351,12 @@ func parseExpectation(tb testing.TB, text string) *v1alpha1.Expectation {
 
 // readResponse decodes a completed task with the given JSON members, as the client does.
 func readResponse(members string) expect.Response {
-	result := decode.TaskResult(gjson.Parse(`{"id":"t-1","status":{"state":"completed"},`+members+`}`), "")
+	result := decodeTask(members)
 	return expect.Response{Result: &result, MainResult: results.MainContent(&result, nil), MessageID: "m-1"}
+}
+
+func decodeTask(members string) wire.Result {
+	return decode.TaskResult(gjson.Parse(`{"id":"t-1","status":{"state":"completed"},`+members+`}`), "")
 }
 
 func history(messages ...string) string {
@@ -289,6 +370,11 @@ func answers(text string) string {
 // reports returns the message in which ADK reports a tool's result.
 func reports(tool, response string) string {
 	return `{"role":"agent","parts":[` + toolPart(tool, response) + `]}`
+}
+
+// reportsCall is like reports, for a call with an id.
+func reportsCall(id, tool, response string) string {
+	return reports(tool, fmt.Sprintf(`%s,"id":%q`, response, id))
 }
 
 func toolPart(tool, response string) string {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tidwall/gjson"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 var matchCases = map[string]struct {
@@ -56,7 +56,7 @@ func FuzzMatches(f *testing.F) {
 		pattern := parsePattern(rawPattern)
 		got := matches(pattern, text)
 
-		if response, _ := unwrap(gjson.ParseBytes(text)); !json.Valid([]byte(response)) {
+		if response := readReport(wire.ToolReport{Content: text}).object(); json.Valid(text) && !json.Valid(response) {
 			t.Errorf("the report %q has the response %q; want JSON", text, response)
 		}
 

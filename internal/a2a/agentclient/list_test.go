@@ -4,7 +4,10 @@
 package agentclient
 
 import (
+	"cmp"
 	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,6 +59,64 @@ func TestHistoryLength(t *testing.T) {
 			}
 
 			assert.Equal(t, "requested lengths", agent.historyLengths, tc.wantLengths)
+		})
+	}
+}
+
+func TestAnEndedTaskWhoseHistoryFillsTheLengthIsReadAgainWithoutOne(t *testing.T) {
+	taskWithMessages := func(state string, count int) string {
+		return rpcResult(listedTask{id: "t-1", state: state, history: slices.Repeat([]string{"m"}, count)}.complete())
+	}
+
+	tests := map[string]struct {
+		state         string
+		withoutLength string
+		wantOutcome   wire.Outcome
+		wantMessages  int
+		wantCut       bool
+	}{
+		"the whole history replaces the cut one": {
+			state:         "failed",
+			withoutLength: taskWithMessages("failed", 1001),
+			wantOutcome:   wire.Accepted,
+			wantMessages:  1001,
+		},
+		"a running task isn't read again": {
+			state:         "working",
+			withoutLength: taskWithMessages("working", 1001),
+			wantOutcome:   wire.Accepted,
+			wantMessages:  1000,
+		},
+		"the history counts as cut if the agent returns none without a length": {
+			state:         "completed",
+			withoutLength: taskWithMessages("completed", 0),
+			wantOutcome:   wire.Accepted,
+			wantMessages:  1000,
+			wantCut:       true,
+		},
+		"the poll fails if the second request does": {
+			state:         "completed",
+			withoutLength: rpcError(`{"code":-32603,"message":"the database is down"}`),
+			wantOutcome:   wire.Ambiguous,
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			client := connect(t, serve(t, func(w http.ResponseWriter, r received) {
+				body := tc.withoutLength
+				if strings.Contains(r.body, "historyLength") {
+					body = taskWithMessages(tc.state, 1000)
+				}
+				writeBody(w, r, body)
+			}))
+
+			result := client.GetTask(t.Context(), "t-1")
+
+			task := cmp.Or(result.Task, &wire.Task{})
+			assert.Same(t, "the outcome", result.Outcome, tc.wantOutcome)
+			assert.Same(t, "messages", len(task.History), tc.wantMessages)
+			assert.Same(t, "HistoryCut", task.HistoryCut, tc.wantCut)
 		})
 	}
 }

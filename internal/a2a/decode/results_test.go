@@ -150,6 +150,7 @@ func TestGetTask_unusualResults(t *testing.T) {
 			task.History = nil
 			task.OtherTasksHistory = nil
 			task.UserMessages = nil
+			task.LastMessage = ""
 			assert.Equal(t, "task", task, &want)
 		})
 	}

@@ -1,0 +1,160 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package expect_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/expect"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
+)
+
+const (
+	success   = `{"order":"17"}`
+	failure   = `{"error":"card declined"}`
+	approval  = `{"messageId":"m-2","role":"user","parts":[{"data":{"response":{"confirmed":true}}}]}`
+	rejection = `{"messageId":"m-3","role":"user","parts":[{"data":{"response":{"confirmed":false}}}]}`
+)
+
+func TestCountTools(t *testing.T) {
+	tests := map[string]struct {
+		spec v1alpha1.JobSpec
+		task string
+		want []v1alpha1.ToolStatus
+	}{
+		"a task without reports has no list": {
+			task: history(jobMessage),
+		},
+		"calls with different ids count separately": {
+			task: history(reportsCall("1", "pay", success), reportsCall("2", "pay", success), reportsCall("3", "pay", failure)),
+			want: []v1alpha1.ToolStatus{{Name: "pay", Succeeded: 2, Failed: 1}},
+		},
+		"a tool counts once without ids": {
+			task: history(reports("pay", success), reports("pay", `{"order":"18"}`)),
+			want: []v1alpha1.ToolStatus{{Name: "pay", Succeeded: 1}},
+		},
+		"a copy in an artifact is the same call, however it is spelled": {
+			task: history(reportsCall("1", "pay", `{"a":1,"b":2}`)) + `,"artifacts":[{"parts":[` + toolPart("pay", `{"b":2,"a":1},"id":"1"`) + `]}]`,
+			want: []v1alpha1.ToolStatus{{Name: "pay", Succeeded: 1}},
+		},
+		"an error doesn't hide a success with the same id": {
+			task: history(reportsCall("1", "pay", success), reportsCall("1", "pay", failure)),
+			want: []v1alpha1.ToolStatus{{Name: "pay", Succeeded: 1}},
+		},
+		"a report after a reply supersedes the call's placeholder": {
+			task: history(jobMessage, reportsCall("1", "pay", `{"status":"waiting"}`), rejection, reportsCall("1", "pay", failure)),
+			want: []v1alpha1.ToolStatus{{Name: "pay", Failed: 1}},
+		},
+		"it supersedes only the last report before the reply": {
+			task: history(jobMessage,
+				reportsCall("1", "pay", success), reportsCall("1", "pay", `{"status":"waiting"}`),
+				rejection, reportsCall("1", "pay", failure)),
+			want: []v1alpha1.ToolStatus{{Name: "pay", Succeeded: 1}},
+		},
+		"it supersedes nothing without an id": {
+			task: history(jobMessage, reports("pay", success), rejection, reports("pay", failure)),
+			want: []v1alpha1.ToolStatus{{Name: "pay", Succeeded: 1}},
+		},
+		"ADK's functions for asking are no tools": {
+			task: history(reports("adk_request_confirmation", success)),
+		},
+		"a name that no tool can have is left out": {
+			task: history(reports("pay Alice 100 EUR", failure)),
+		},
+		"with the store None, a tool that has only failed is left out": {
+			spec: v1alpha1.JobSpec{Output: v1alpha1.Output{Store: v1alpha1.OutputNone}},
+			task: history(reports("IBAN_DE02", failure), reports("pay", success)),
+			want: []v1alpha1.ToolStatus{{Name: "pay", Succeeded: 1}},
+		},
+		"with a bucket, it is listed only if it is expected": {
+			spec: v1alpha1.JobSpec{Output: v1alpha1.Output{Store: v1alpha1.OutputBucket}, Expect: expectingTool("pay")},
+			task: history(reports("IBAN_DE02", failure), reports("pay", failure)),
+			want: []v1alpha1.ToolStatus{{Name: "pay", Failed: 1}},
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			count := expect.CountTools(&tc.spec, readResponse(tc.task))
+
+			assert.Equal(t, "tools", count.Tools, tc.want)
+		})
+	}
+}
+
+func TestTheLimitOfTheListNeverHidesAnExpectedTool(t *testing.T) {
+	var messages []string
+	for i := range 40 {
+		messages = append(messages, reports(fmt.Sprint("tool", i), success))
+	}
+
+	count := expect.CountTools(&v1alpha1.JobSpec{Expect: expectingTool("tool39")}, readResponse(history(messages...)))
+
+	assert.Same(t, "the length", len(count.Tools), 32)
+	assert.Same(t, "the first tool", count.Tools[0].Name, "tool39")
+}
+
+func TestAnErrorThatMatchesThePatternShowsThatTheWorkMayBeDone(t *testing.T) {
+	tests := map[string]struct {
+		expect string
+		want   string
+	}{
+		"a matching pattern names the tool": {expect: refunded, want: "refund"},
+		"another pattern doesn't":           {expect: `{"tools":[{"name":"refund","response":{"order":"18"}}]}`},
+		"a name alone doesn't":              {expect: `{"tools":[{"name":"refund"}]}`},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			response := readResponse(history(reports("refund", `{"order":"17","error":"the receipt has bounced"}`)))
+
+			count := expect.CountTools(&v1alpha1.JobSpec{Expect: parseExpectation(t, tc.expect)}, response)
+
+			assert.Same(t, "MatchedError", count.MatchedError, tc.want)
+		})
+	}
+}
+
+func TestLatestReply(t *testing.T) {
+	tests := map[string]struct {
+		task string
+		want wire.Intent
+	}{
+		"a task without a reply proceeds, whatever the job's message says": {
+			task: history(`{"messageId":"m-1","role":"user","parts":[{"text":"reject"}]}`),
+			want: wire.Proceeds,
+		},
+		"a rejection is read from a form's data": {
+			task: history(jobMessage, approval, rejection),
+			want: wire.Rejects,
+		},
+		"a rejection is read from words": {
+			task: history(jobMessage, `{"messageId":"m-2","role":"user","parts":[{"text":"reject"},{"text":"Too much."}]}`),
+			want: wire.Rejects,
+		},
+		"only the latest reply counts": {
+			task: history(jobMessage, rejection, approval),
+			want: wire.Proceeds,
+		},
+		"a reply without parts doesn't tell": {
+			task: history(jobMessage, `{"messageId":"m-2","role":"user"}`),
+		},
+		"a history without user messages doesn't tell": {
+			task: history(reports("pay", success)),
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			assert.Same(t, "the latest reply", readResponse(tc.task).LatestReply(), tc.want)
+		})
+	}
+}
+
+func expectingTool(name string) *v1alpha1.Expectation {
+	return &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: name}}}
+}

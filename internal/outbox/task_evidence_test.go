@@ -1,0 +1,379 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"testing"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
+)
+
+func TestTheWriteThatRecordsTheEndListsTheTools(t *testing.T) {
+	tests := map[string]struct {
+		state      v1alpha1.TaskState
+		storeError string
+	}{
+		"of a completed task":                     {state: v1alpha1.TaskStateCompleted},
+		"of a failed task":                        {state: v1alpha1.TaskStateFailed},
+		"of a canceled task":                      {state: v1alpha1.TaskStateCanceled},
+		"of a task whose results can't be stored": {state: v1alpha1.TaskStateCompleted, storeError: "the bucket is down"},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.BindTask(v1alpha1.TaskStateWorking)
+			w.PollEnd(tc.state, Verdict{Tools: paid(1)})
+			w.Result.StoreError = tc.storeError
+
+			w.WriteOnce()
+
+			assert.Equal(t, "status.tools", w.Delegation.Status.Tools, paid(1))
+		})
+	}
+}
+
+func TestAToolThatRanMoreOftenThanExpected(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"is named, and the job completes": {
+			given: func(w *world) {
+				w.RunExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(2)})
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+			check:      hasSummary("pay ran 2 times"),
+		},
+		"is one that succeeded more often than the job lists it": {
+			given: func(w *world) {
+				w.RunExpecting("pay", "pay")
+				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(2)})
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+			check:      hasSummary(""),
+		},
+	})
+}
+
+func TestATaskThatFails(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"after an expected tool has succeeded isn't retried": {
+			given:       func(w *world) { w.FailAfterPayment() },
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailedAfterWork,
+			wantMessage: []string{"pay succeeded"},
+		},
+		"after an error that matches the pattern isn't retried": {
+			given: func(w *world) {
+				w.RunExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{MatchedError: "pay"})
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailedAfterWork,
+		},
+		"with a history that couldn't be read isn't retried": {
+			given: func(w *world) {
+				w.RunExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Partial: true})
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailedAfterWork,
+			wantMessage: []string{"pay may have run"},
+		},
+		"by the agent's rejection has failed after its work too": {
+			given: func(w *world) {
+				w.RunExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateRejected, Verdict{Tools: paid(1)})
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailedAfterWork,
+		},
+		"after a tool that the job doesn't expect is retried": {
+			given: func(w *world) {
+				w.RunExpecting("ship")
+				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: paid(1)})
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonRetrying,
+		},
+		"isn't retried if the job comes to expect that tool during the backoff": {
+			given: func(w *world) {
+				w.RunExpecting("ship")
+				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: paid(1)})
+				w.Settle()
+				w.Delegation.Spec.Expect = expectationOf("pay")
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailedAfterWork,
+		},
+		"after its work is retried if the job may run twice": {
+			given: func(w *world) {
+				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.FailAfterPayment()
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonRetrying,
+		},
+		"after its work isn't retried if the agent loses it before the results are stored": {
+			given: func(w *world) {
+				w.FailAfterPayment()
+				w.Result.StoreError = "the bucket is down"
+				w.Settle()
+				w.Respond(wire.GetTask, wire.Absent)
+				w.RepeatOutcomeFor(time.Minute)
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailedAfterWork,
+		},
+		"after its work isn't retried if a later poll lacks the history": {
+			given: func(w *world) {
+				w.FailAfterPayment()
+				w.Result.StoreError = "the bucket is down"
+				w.Settle()
+				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{})
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailedAfterWork,
+		},
+	})
+}
+
+func TestAJobThatHasFailedAfterItsWork(t *testing.T) {
+	t.Run("is retried only by force", func(t *testing.T) {
+		w := newWorld(t)
+		w.FailAfterPayment()
+
+		w.Settle()
+
+		assert.Same(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
+	})
+
+	t.Run("is completed by Done", func(t *testing.T) {
+		w := newWorld(t)
+		w.FailAfterPayment()
+		w.Settle()
+
+		w.ResolveTask(v1alpha1.ResolutionDone, defaultTaskID)
+
+		w.Expect(testCase{wantPhase: v1alpha1.PhaseCompleted, wantReason: v1alpha1.ReasonCompleted})
+	})
+}
+
+func TestATaskThatCompletesAfterARejection(t *testing.T) {
+	runCases(t, map[string]testCase{
+		"without the evidence is a decision that names the reply": {
+			given: func(w *world) {
+				w.RejectExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Unmet: "no call of the tool pay has succeeded"})
+			},
+			wantPhase:        v1alpha1.PhaseFailed,
+			wantReason:       v1alpha1.ReasonApprovalRejected,
+			wantMessage:      []string{"rejected by reply no"},
+			wantNotInMessage: []string{"may have been done"},
+			wantStalled:      new(true),
+		},
+		"doesn't meet a name alone, and names the tool that returned no error": {
+			given: func(w *world) {
+				w.RejectExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(1)})
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonExpectationNotMet,
+			check:      hasSummary("rejected by reply no, but pay returned no error"),
+		},
+		"meets a text": {
+			given: func(w *world) {
+				w.RejectExpecting("pay")
+				w.Delegation.Spec.Expect.Tools[0].Text = "Paid"
+				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(1)})
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"needs a user if its tools couldn't be read": {
+			given: func(w *world) {
+				w.RejectExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Partial: true, Unmet: "its results couldn't be read"})
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonExpectationNotMet,
+		},
+	})
+}
+
+func TestANameAloneGoesByTheHistoryIfTheStatusLacksTheReplies(t *testing.T) {
+	tests := map[string]struct {
+		verdict Verdict
+		want    v1alpha1.Reason
+	}{
+		"it holds without a rejection": {
+			verdict: Verdict{Tools: paid(1), LatestReply: wire.Proceeds},
+			want:    v1alpha1.ReasonCompleted,
+		},
+		"it doesn't hold after a rejection": {
+			verdict: Verdict{Tools: paid(1), LatestReply: wire.Rejects},
+			want:    v1alpha1.ReasonExpectationNotMet,
+		},
+		"it doesn't hold if the history doesn't tell": {
+			verdict: Verdict{Tools: paid(1)},
+			want:    v1alpha1.ReasonExpectationNotMet,
+		},
+		"a rejection without work is a decision": {
+			verdict: Verdict{LatestReply: wire.Rejects, Unmet: "no call of the tool pay has succeeded"},
+			want:    v1alpha1.ReasonApprovalRejected,
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			deleted := newWorld(t)
+			deleted.BindTask(v1alpha1.TaskStateWorking)
+			w := resumeAfterDeletion(deleted)
+			w.Delegation.Spec.Expect = expectationOf("pay")
+
+			w.PollEnd(v1alpha1.TaskStateCompleted, tc.verdict)
+			w.Settle()
+
+			assert.Same(t, "the reason", w.Delegation.Status.Reason(), tc.want)
+		})
+	}
+}
+
+func TestAReceiptVouchesOnlyForTheExpectationThatWasChecked(t *testing.T) {
+	complete := func(w *world) {
+		w.RunExpecting("pay")
+		w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(1)})
+	}
+	markAsDone := func(w *world) {
+		w.FailAfterPayment()
+		w.Settle()
+		w.ResolveTask(v1alpha1.ResolutionDone, defaultTaskID)
+	}
+	loseTask := func(w *world) { w.Respond(wire.GetTask, wire.Absent) }
+
+	tests := map[string]struct {
+		earlier func(*world)
+		expect  *v1alpha1.Expectation
+		later   func(*world)
+		want    v1alpha1.Reason
+	}{
+		"the same expectation inherits the completion": {
+			earlier: complete,
+			expect:  expectationOf("pay"),
+			later:   loseTask,
+			want:    v1alpha1.ReasonCompleted,
+		},
+		"a job without an expectation inherits it": {
+			earlier: complete,
+			later:   loseTask,
+			want:    v1alpha1.ReasonCompleted,
+		},
+		"another expectation isn't met if the task is gone": {
+			earlier: complete,
+			expect:  expectationOf("ship"),
+			later:   loseTask,
+			want:    v1alpha1.ReasonExpectationNotMet,
+		},
+		"another expectation isn't met by a direct message that is gone": {
+			earlier: respondWithoutTask,
+			expect:  expectationOf("ship"),
+			later: func(w *world) {
+				w.SetClock(48 * time.Hour)
+				w.Respond(wire.ListTasks, wire.Absent)
+			},
+			want: v1alpha1.ReasonExpectationNotMet,
+		},
+		"a user's Done holds for any expectation if the task is gone": {
+			earlier: markAsDone,
+			expect:  expectationOf("ship"),
+			later:   loseTask,
+			want:    v1alpha1.ReasonCompleted,
+		},
+		"a user's Done holds for the failed task, even without an expectation": {
+			earlier: markAsDone,
+			later:   func(w *world) { w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: paid(1)}) },
+			want:    v1alpha1.ReasonCompleted,
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			deleted := newWorld(t)
+			tc.earlier(deleted)
+			deleted.Settle()
+
+			w := reapplyAfterDeletion(deleted)
+			w.Delegation.Spec.Expect = tc.expect
+			resumeFromReceipt(w)
+			tc.later(w)
+			w.Settle()
+
+			assert.Same(t, "the reason", w.Delegation.Status.Reason(), tc.want)
+		})
+	}
+}
+
+// RunExpecting starts the task of a job that expects tools by their names, and that allows retries.
+func (w *world) RunExpecting(tools ...string) {
+	w.t.Helper()
+
+	w.AllowRetries(2)
+	w.Delegation.Spec.Expect = expectationOf(tools...)
+	w.BindTask(v1alpha1.TaskStateWorking)
+}
+
+// RejectExpecting is like RunExpecting, for a task whose question the reply named "no" has rejected.
+func (w *world) RejectExpecting(tools ...string) {
+	w.t.Helper()
+
+	w.Delegation.Spec.Expect = expectationOf(tools...)
+	w.AskQuestion()
+	w.ReceiveReply(taskIn(v1alpha1.TaskStateWorking))
+
+	reply := w.Delegation.Status.LatestQuestion().Reply
+	reply.Name = "no"
+	reply.Rejection = true
+}
+
+// FailAfterPayment polls a task that has failed after the tool that its job expects.
+func (w *world) FailAfterPayment() {
+	w.t.Helper()
+
+	w.RunExpecting("pay")
+	w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: paid(1)})
+}
+
+// PollEnd makes a poll that returns an ended task with a result, and gives it a verdict.
+func (w *world) PollEnd(state v1alpha1.TaskState, verdict Verdict) {
+	task := taskIn(state, withDraft("report"))
+	task.History = []string{"m-71"}
+	w.Poll(task)
+
+	verdict.Generation = w.Delegation.Generation
+	w.Result.Verdict = &verdict
+}
+
+func expectationOf(tools ...string) *v1alpha1.Expectation {
+	expected := &v1alpha1.Expectation{}
+	for _, name := range tools {
+		expected.Tools = append(expected.Tools, v1alpha1.ExpectedTool{Name: name})
+	}
+	return expected
+}
+
+func paid(times int32) []v1alpha1.ToolStatus {
+	return []v1alpha1.ToolStatus{{Name: "pay", Succeeded: times}}
+}
+
+func hasSummary(want string) func(*testing.T, observed) {
+	return func(t *testing.T, got observed) {
+		t.Helper()
+		assert.Same(t, "the summary", got.Status.Summary, want)
+	}
+}
