@@ -95,23 +95,20 @@ func (r Response) toolReports() []wire.ToolReport {
 // readReport reads the report of ADK 2.17 and kagent 0.10, which has an "id" and a "response", or that of LangGraph's
 // Agent Server 0.16, which has a "toolCallId" and a "content".
 func readReport(report wire.ToolReport) toolResult {
-	members, _ := findMembers(gjson.ParseBytes(report.Content), "name", "id", "toolCallId", "response", "content", "status")
-	name, id, toolCallID, response, content, status := members[0], members[1], members[2], members[3], members[4], members[5]
+	content := gjson.ParseBytes(report.Content)
+	members, _ := findMembers(content, "name", "id", "toolCallId", "response", "content", "status")
+	name, id, status := members[0].Str, cmp.Or(members[1].Str, members[2].Str), members[5].Str
 
+	response := members[3]
 	if !response.Exists() {
-		response = content
+		response = members[4]
 	}
 	value, isMCPError := removeWrappers(response)
 
-	if value.Type == gjson.String && isJSON(value.Str) {
-		// The filter for the whole response has seen only a string here.
-		value = gjson.Parse(decode.WithoutPrivateState(value.Str))
-	}
-
 	return toolResult{
-		call:   call{name: name.Str, id: cmp.Or(id.Str, toolCallID.Str)},
+		call:   call{name: name, id: id},
 		value:  value,
-		failed: isMCPError || status.Str == "error" || describesError(value),
+		failed: isMCPError || status == "error" || describesError(value),
 		turn:   report.UserMessages,
 	}
 }
@@ -147,20 +144,36 @@ var emptyValues = []string{"", "null", "false", "0", `""`, "{}", "[]"}
 
 // describesError reports whether the content of a result shows that the call hasn't done its work.
 func describesError(value gjson.Result) bool {
-	members, _ := findMembers(value, "error", "status", "response_type")
+	if strings.HasPrefix(value.Str, kagentRejection) {
+		return true
+	}
+
+	// A text may be JSON. Every job pays for this function, so it neither validates that nor parses it in vain.
+	content := cmp.Or(value.Str, value.Raw)
+	names := []string{"error", "status", "response_type"}
+	if !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(content, name) }) {
+		return false
+	}
+
+	members, _ := findMembers(gjson.Parse(content), names...)
 	cause, status, responseType := members[0], members[1].Str, members[2].Str
 
 	isError := !slices.Contains(emptyValues, cause.Raw) || strings.EqualFold(status, "error")
-	wasNotRun := status == kagentPlaceholder || strings.HasPrefix(value.Str, kagentRejection)
-	return isError || wasNotRun || responseType == adkReflectedError
+	return isError || status == kagentPlaceholder || responseType == adkReflectedError
 }
 
 // object returns the result as the JSON object that a pattern is compared with.
 func (r toolResult) object() []byte {
-	if r.value.IsObject() {
-		return []byte(r.value.Raw)
+	raw := cmp.Or(r.value.Raw, "null")
+	if r.value.Type == gjson.String && isJSON(r.value.Str) {
+		// The filter for the whole response has seen only a string here.
+		raw = decode.WithoutPrivateState(r.value.Str)
 	}
-	return []byte(`{"result":` + cmp.Or(r.value.Raw, "null") + "}")
+
+	if !gjson.Parse(raw).IsObject() {
+		raw = `{"result":` + raw + "}"
+	}
+	return []byte(raw)
 }
 
 // findMembers returns the first member with each name, and the number of all members. It reads the value once, whereas
