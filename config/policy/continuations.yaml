@@ -45,6 +45,13 @@ spec:
       k in ['deliveryDeadline', 'inputTimeout'] && k in variables.spec && k in variables.oldSpec
       ? duration(variables.spec[k]) != duration(variables.oldSpec[k])
       : variables.spec[?k].orValue(false) != variables.oldSpec[?k].orValue(false))
+  - name: oldStatus # only the operator writes it
+    expression: "oldObject == null ? dyn({}) : dyn(oldObject).?status.orValue({})"
+  # A decision about a later attempt would wait in the spec, and could overrule a rejection after a retry.
+  - name: overrulesExpectation
+    expression: >-
+      variables.oldStatus.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.reason == 'ExpectationNotMet')
+      && variables.spec.?resolution.?attempt.orValue(0) <= variables.oldStatus.?attempts.orValue(0)
   validations:
   # Every editor may stop a reply.
   - expression: >-
@@ -57,14 +64,15 @@ spec:
       'kubectl create rolebinding approvers -n ' + request.namespace +
       ' --clusterrole=delegation-operator-approver --user=' + request.userInfo.username
   # Done would let a job succeed without the approval that it awaits, or is about to ask for.
+  # An editor may overrule an unmet expectation, since a job without spec.expect would have completed.
   - expression: >-
       !('resolution' in variables.changed) || variables.spec.?resolution.?action.orValue('') != 'Done'
-      || (oldObject != null && oldObject.?status.?phase.orValue('') == 'Unknown') || variables.canApprove
+      || variables.oldStatus.?phase.orValue('') == 'Unknown' || variables.overrulesExpectation || variables.canApprove
     reason: Forbidden
     messageExpression: >-
       request.userInfo.username + ' may not mark ' + object.metadata.name + ' as done: ' +
-      'unless a job is Unknown, that requires the approve verb on delegations; ' +
-      'cancel or abandon the job, or ask a user who is both an editor and an approver'
+      'unless a job is Unknown or has failed with ExpectationNotMet, that requires the approve verb on delegations; ' +
+      'ask a user who is both an editor and an approver'
   - expression: >-
       variables.isReply || oldObject != null || !variables.canApprove
       || authorizer.group('a2a.delegation.dev').resource('delegations')

@@ -144,7 +144,7 @@ func TestDoneRequiresApproveUnlessTheJobIsUnknown(t *testing.T) {
 	asking := jobIn(v1alpha1.PhaseInputRequired)
 	working := jobIn(v1alpha1.PhaseWorking)
 	unknown := jobIn(v1alpha1.PhaseUnknown)
-	failed := jobIn(v1alpha1.PhaseFailed) // such as by an unmet expectation, after a rejection
+	failed := jobIn(v1alpha1.PhaseFailed)
 
 	doneInAdvance := s.Script("new", "").Build()
 	doneInAdvance.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionDone, Attempt: 1, Author: "edda"}
@@ -165,6 +165,44 @@ func TestDoneRequiresApproveUnlessTheJobIsUnknown(t *testing.T) {
 		"an editor abandons a job that asks":          allowed(tryPatch(t, editor, asking, resolution("Abandon", "edda"))),
 		"an editor changes a job that is marked":      allowed(tryPatch(t, editor, resolved, `{"spec":{"ttlSecondsAfterFinished":60}}`)),
 		"an approver marks a job that asks":           allowed(tryPatch(t, approver, asking, resolution("Done", "anna"))),
+	})
+}
+
+func TestEditorOverrulesOnlyAnUnmetExpectation(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.EnforceApproverPolicy()
+	editor := newUser(t, s, "edda", "edit")
+
+	statusWith := func(reason v1alpha1.Reason) string {
+		return fmt.Sprintf(`"status":{"phase":"Failed","attempts":1,"conditions":[`+
+			`{"type":"Ready","status":"False","reason":%q,"message":"","lastTransitionTime":"2026-01-01T00:00:00Z"}]}`, reason)
+	}
+	failedWith := func(reason v1alpha1.Reason) *v1alpha1.Delegation {
+		job := s.Script(strings.ToLower(string(reason)), "").Build()
+		s.Create(job)
+		s.Kubectl("patch", "delegation", job.Name, "--subresource=status", "--type=merge", "-p", "{"+statusWith(reason)+"}")
+		return job
+	}
+	done := func(attempt int) string {
+		return fmt.Sprintf(`"spec":{"resolution":{"action":"Done","attempt":%d,"author":"edda"}}`, attempt)
+	}
+
+	unmet := failedWith(v1alpha1.ReasonExpectationNotMet)
+	afterWork := failedWith(v1alpha1.ReasonFailedAfterWork)
+	rejected := failedWith(v1alpha1.ReasonApprovalRejected)
+
+	forged := statusWith(v1alpha1.ReasonExpectationNotMet)
+	statusErr := editor.Status().Patch(t.Context(), rejected, mergePatch("{"+forged+"}"))
+
+	const refusal = "requires the approve verb"
+	checkOutcomes(t, map[string]outcome{
+		"an editor marks an unmet expectation":            allowed(tryPatch(t, editor, unmet, "{"+done(1)+"}")),
+		"an editor can't mark the next attempt":           refused(tryPatch(t, editor, unmet, "{"+done(2)+"}"), refusal),
+		"an editor can't mark a failure after work":       refused(tryPatch(t, editor, afterWork, "{"+done(1)+"}"), refusal),
+		"an editor can't mark a rejected job":             refused(tryPatch(t, editor, rejected, "{"+done(1)+"}"), refusal),
+		"an editor can't send a reason with the decision": refused(tryPatch(t, editor, rejected, "{"+done(1)+","+forged+"}"), refusal),
+		"an editor can't write the reason":                refused(statusErr, "status"),
 	})
 }
 
