@@ -42,17 +42,18 @@ data:
       local status = obj.status or {}
       local finished, unknown = status.completionTime ~= nil, status.phase == "Unknown"
       local delivery = (status.delivery or {}).state
-      local stuck = false
+      local stuck, mayBeDone = false, false
       for _, condition in ipairs(status.conditions or {}) do
         stuck = stuck or (condition.type == "Stalled" and condition.status == "True")
           or condition.reason == "CancelRefused" or condition.reason == "ResultsNotStored"
+        mayBeDone = mayBeDone or condition.reason == "ExpectationNotMet" or condition.reason == "FailedAfterWork"
       end
       local canEnd = not finished and stuck and (delivery == "InDoubt" or delivery == "Accepted")
       local actions = {}
       actions["cancel"] = { ["disabled"] = finished or unknown or obj.spec.cancel == true }
       actions["resume"] = { ["disabled"] = finished or obj.spec.suspend ~= true }
       actions["resend"] = { ["disabled"] = not unknown }
-      actions["done"] = { ["disabled"] = not canEnd }
+      actions["done"] = { ["disabled"] = not (canEnd or mayBeDone) }
       actions["abandon"] = { ["disabled"] = not canEnd }
       return actions
     definitions:
@@ -74,7 +75,7 @@ data:
     # These two end the Delegation as Completed or as Failed. Neither cancels a running task.
     - name: done
       action.lua: |
-        obj.spec.resolution = { action = "Done", attempt = obj.status.attempts, taskId = obj.status.taskId }
+        obj.spec.resolution = { action = "Done", attempt = obj.status.attempts or 0, taskId = obj.status.taskId }
         obj.spec.resolution.author = "system:serviceaccount:argocd:argocd-server"
         return obj
     - name: abandon

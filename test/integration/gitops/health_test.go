@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -39,6 +40,20 @@ func TestGitOpsHealthOfEachPhase(t *testing.T) {
 
 		requireHealth(t, "Delegation", s.Get("d"), progressing, status.InProgressStatus)
 	})
+}
+
+func TestDoneIsOfferedAfterWorkButNotAfterARejection(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[v1alpha1.Reason]string{v1alpha1.ReasonFailedAfterWork: "done", v1alpha1.ReasonApprovalRejected: ""} {
+		t.Run(string(reason), func(t *testing.T) {
+			d := &v1alpha1.Delegation{}
+			d.Status.Phase = v1alpha1.PhaseFailed
+			d.Status.CompletionTime = new(metav1.Now())
+			conditions.Writer{Conditions: &d.Status.Conditions, Now: time.Now()}.Report(reason, "the details")
+
+			requireActions(t, d, want)
+		})
+	}
 }
 
 func TestHealthMessageHasTheOpenQuestion(t *testing.T) {
@@ -325,6 +340,7 @@ var states = []state{
 		reason:      "ExpectationNotMet",
 		wantArgo:    degraded,
 		wantKstatus: status.FailedStatus,
+		wantActions: "done",
 	},
 	{
 		name:        "a job whose task is rejected is degraded",
