@@ -92,10 +92,19 @@ func TestCreateBuildsManifestWithoutCluster(t *testing.T) {
 			wantCode: 1,
 			want:     `"--expect-data" flag: write a JSON object with at least one member`,
 		},
-		"rejects an expected tool without a pattern": {
-			flags:    "--text a --expect-tool pay",
+		"expects a tool by its name alone": {
+			flags: "--text a --expect-tool pay",
+			want:  `"expect":{"tools":[{"name":"pay"}]}`,
+		},
+		"rejects an expected tool with an empty pattern": {
+			flags:    "--text a --expect-tool pay=",
 			wantCode: 1,
-			want:     `"--expect-tool" flag: write the tool's name and a JSON object`,
+			want:     `"--expect-tool" flag: write the tool's name`,
+		},
+		"rejects an expected tool whose pattern lacks the equals sign": {
+			flags:    `--text a --expect-tool pay{"ok":true}`,
+			wantCode: 1,
+			want:     `"--expect-tool" flag: write the tool's name`,
 		},
 		"rejects too many expected tools": {
 			flags:    "--text a" + strings.Repeat(` --expect-tool pay={"ok":true}`, 17),

@@ -18,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // draft is a Delegation that is about to be created. Most flags write directly into it.
@@ -152,12 +153,28 @@ func (d *draft) followExisting(ctx context.Context, wanted *v1alpha1.Delegation)
 			existing.Name, existing.Spec.Output.Store, store, d.prompt.Command("describe", existing))
 	}
 
-	if d.Spec.Expect != nil && !isSameJSON(d.Spec.Expect, existing.Spec.Expect) {
-		d.note("warning: %s already exists, and isn't checked against this expectation; see %s",
-			existing.Name, d.prompt.Command("describe", existing))
+	if err := d.compareExpectation(wanted.Spec.Expect, existing); err != nil {
+		return err
 	}
 
 	return d.finish(ctx, existing, "unchanged")
+}
+
+// compareExpectation returns an error if the success of an existing job would pass for proof of an expectation that was
+// never checked. The error suggests no other name or messageId, because that would repeat the work.
+func (d *draft) compareExpectation(wanted *v1alpha1.Expectation, existing *v1alpha1.Delegation) error {
+	if wanted == nil || isSameJSON(wanted, existing.Spec.Expect) {
+		return nil
+	}
+
+	describe := d.prompt.Command("describe", existing)
+	if isCompletedJob(existing) && !state.IsMarkedDone(existing) {
+		return fmt.Errorf("%s has already completed, and wasn't checked against this expectation; to check its work: %s",
+			existing.Name, describe)
+	}
+
+	d.note("warning: %s already exists, and isn't checked against this expectation; see %s", existing.Name, describe)
+	return nil
 }
 
 // differingField returns a spec field that makes two Delegations different messages, or "" if there is none.

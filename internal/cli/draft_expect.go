@@ -29,7 +29,8 @@ func (d *draft) bindExpectation(c *cobra.Command) {
 	f := c.Flags()
 	f.Func("expect-text", "fail the job unless its main result contains `TEXT`", d.setExpectedText)
 	f.Func("expect-data", "fail the job unless its result ends with an object that matches `JSON`", d.setExpectedData)
-	f.Func("expect-tool", "fail the job unless a tool returns a matching result, as `NAME=JSON`", d.addExpectedTool)
+	f.Func("expect-tool", "fail the job unless the tool `NAME[=JSON]` succeeds, with a result that matches JSON",
+		d.addExpectedTool)
 	markFlagsRepeatable(f, "expect-tool")
 }
 
@@ -61,10 +62,11 @@ func (d *draft) setExpectedData(text string) error {
 }
 
 func (d *draft) addExpectedTool(text string) error {
-	name, response, _ := strings.Cut(text, "=")
+	name, response, hasPattern := strings.Cut(text, "=")
 	pattern := parsePattern(response)
-	if isBlank(name) || pattern == nil {
-		return errors.New(`write the tool's name and a JSON object with at least one member, ` +
+	isName := !isBlank(name) && !strings.Contains(name, "{") // a pattern without its = would pass for a name
+	if !isName || (hasPattern && pattern == nil) {
+		return errors.New(`write the tool's name, alone or with a JSON object that has at least one member, ` +
 			`such as 'refund={"state": "refunded"}'. Any other result is matched as {"result": VALUE}`)
 	}
 	if utf8.RuneCountInString(name) > maxToolNameLength {

@@ -29,8 +29,9 @@ First ask the agent's owner about the messageId and the task, which kubectl dele
 
 --adopt and --resend apply to the Unknown phase, and --resend also to the WrongEndpoint reason.
 --done and --abandon end the Delegation without calling the agent. To stop a running task, use cancel instead.
---done also completes a job that has failed with ExpectationNotMet. Only such a job keeps its results.
-With the approver policy, --done also requires the approver role, except for an Unknown job.
+--done also completes a job that has failed with ExpectationNotMet, FailedAfterWork or ApprovalRejected. Only such a
+job keeps its results. With the approver policy, --done also requires the approver role, unless the job is Unknown
+or has failed with ExpectationNotMet.
 
 The decision applies to the latest attempt and task, and is recorded in status.delivery. The command waits for the
 operator, and fails if the decision is refused.
@@ -59,7 +60,7 @@ func (p *plugin) resolve() *cobra.Command {
 		Example: "  kubectl delegation resolve refund-4711 --done --note 'The bank statement shows the refund'",
 		RunE:    p.action(0, -1, r.run),
 		ValidArgsFunction: p.completeDelegations(0, func(d *v1alpha1.Delegation) bool {
-			return state.MayBeAtAgent(d) || compose.CanResend(d) || state.HasUnmetExpectation(d)
+			return state.MayBeAtAgent(d) || compose.CanResend(d) || state.NeedsVerification(d)
 		}),
 	}
 

@@ -26,11 +26,12 @@ func (p *plugin) result() *cobra.Command {
 		Long: `Print the main result of a completed job. A file or a pipe receives its exact bytes.
 To list or save everything that the agent returned, use kubectl delegation artifacts.
 
-If the job hasn't completed, standard output stays empty. See kubectl delegation exit-codes.`,
+If the job has failed its expectation, the command prints the result with a warning, and exits with 2. For any other
+job that hasn't completed, standard output stays empty. See kubectl delegation exit-codes.`,
 		Example:           "  kubectl delegation result review > review.md",
 		SuggestFor:        []string{"logs", "output"},
 		RunE:              p.action(1, 1, p.runResult),
-		ValidArgsFunction: p.completeDelegations(1, isCompletedJob),
+		ValidArgsFunction: p.completeDelegations(1, hasPrintableResult),
 	}
 }
 
@@ -38,17 +39,40 @@ func isCompletedJob(d *v1alpha1.Delegation) bool {
 	return d.Spec.Continues == nil && d.Status.Phase == v1alpha1.PhaseCompleted
 }
 
+// hasUnverifiedResult reports whether a job has a main result, although it has failed because of spec.expect.
+func hasUnverifiedResult(d *v1alpha1.Delegation) bool {
+	main := d.Status.FindArtifact("")
+	return main != nil && !main.Truncated && record.Read(d).CanOverrule()
+}
+
+func hasPrintableResult(d *v1alpha1.Delegation) bool {
+	return isCompletedJob(d) || hasUnverifiedResult(d)
+}
+
 func (p *plugin) runResult(ctx context.Context, names []string) error {
 	job, err := p.getDelegation(ctx, names[0])
 	if err != nil {
 		return p.explainNotFound(ctx, names[0], err)
 	}
-	if !isCompletedJob(job) {
+	if !hasPrintableResult(job) {
 		return p.reportNoResult(ctx, job)
 	}
 
 	p.printWarnings(job)
+	if hasUnverifiedResult(job) {
+		return p.printUnverifiedResult(ctx, job)
+	}
 	return p.printResult(ctx, job)
+}
+
+// printUnverifiedResult always returns the exit code of a failure, so that a script never takes the result for proof.
+func (p *plugin) printUnverifiedResult(ctx context.Context, job *v1alpha1.Delegation) error {
+	p.note("warning: %s has failed, so don't rely on its result: %s", job.Name, job.Status.Summary)
+
+	if err := p.printArtifact(ctx, job, job.Status.FindArtifact("")); err != nil {
+		p.note("error: the result can't be printed: %v", err)
+	}
+	return exitError(state.Unsuccessful)
 }
 
 // reportNoResult explains why a Delegation has no result, and returns the exit code of its state.

@@ -14,14 +14,18 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 const retryHelp = `Set spec.retryRequest of a job that is Failed, Rejected or Undelivered. The operator runs the job
 again in the same Delegation. Jobs that depend on its results continue when it completes.
 
-A failed task may have done part of its work, which a retry repeats. The command requires --force only if a task
-may still be running or may have completed, such as one that the agent has lost.
+A failed task may have done part of its work, which a retry repeats, so the command names the tools that have
+succeeded. It requires --force if a task may still be running or may have done all of its work. If the work was done,
+use kubectl delegation resolve --done instead.
+
+A job that has failed with ApprovalRejected is retried only if you name it, and add --force.
 
 If two users retry the same failure, the job runs again only once. To repeat completed work, use
 kubectl delegation create --from.
@@ -60,16 +64,14 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 	}
 
 	if len(names) == 0 {
-		list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return !record.CanRetry(d) })
+		list = r.eligible(list)
 	}
 	if len(list) == 0 {
-		r.note("Nothing to retry: no matching job has failed.")
+		r.note("Nothing to retry: no matching job needs it.")
 		return nil
 	}
 
-	if slices.ContainsFunc(list, state.MayBePartlyDone) {
-		r.note("warning: a failed task may have done part of its work, which a retry repeats")
-	}
+	r.warnOfRepeatedWork(list)
 
 	if r.dryRun != "client" {
 		r.author, err = compose.CurrentUser(ctx, r.client)
@@ -89,6 +91,31 @@ func (r *retryCommand) run(ctx context.Context, names []string) error {
 		return r.awaitResult(ctx, list[0])
 	}
 	return r.awaitAll(ctx, list)
+}
+
+// eligible returns the jobs that may be retried although the user hasn't named them. A selector must not put a question
+// to an approver again after a rejection.
+func (r *retryCommand) eligible(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
+	list = slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool { return !record.CanRetry(d) })
+	failed := len(list)
+
+	list = slices.DeleteFunc(list, state.IsDeclined)
+	if declined := failed - len(list); declined > 0 {
+		r.note("Skipped %s that a reply has rejected.", screen.Count(declined, "job"))
+	}
+	return list
+}
+
+func (r *retryCommand) warnOfRepeatedWork(list []*v1alpha1.Delegation) {
+	if slices.ContainsFunc(list, state.MayBePartlyDone) {
+		r.note("warning: a failed task may have done part of its work, which a retry repeats")
+	}
+
+	for _, d := range list {
+		if tools := screen.SucceededTools(d); tools != "" && record.CanRetry(d) {
+			r.note("warning: these tools have already succeeded for %s: %s", d.Name, tools)
+		}
+	}
 }
 
 func (r *retryCommand) awaitAll(ctx context.Context, list []*v1alpha1.Delegation) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -36,6 +37,8 @@ type jobAction struct {
 	Seen            string
 	NeedsForce      bool
 	MayBePartlyDone bool
+	// SucceededTools names the tools whose work a retry may repeat.
+	SucceededTools string
 }
 
 // permittedActions returns the job's available actions that the user is authorized to take.
@@ -47,10 +50,15 @@ func (v *visit) permittedActions(ctx context.Context, d *v1alpha1.Delegation) []
 	})
 }
 
+// needsApproverForDone reports whether the user may retry a job that needs verification, but not mark it as done.
+func needsApproverForDone(d *v1alpha1.Delegation, permitted []jobAction) bool {
+	return state.NeedsVerification(d) && len(permitted) > 0 && permitted[0].Verb != doneAction
+}
+
 // availableActions returns the actions that the job's state allows.
 func availableActions(d *v1alpha1.Delegation) []jobAction {
 	finished := record.IsFinished(d)
-	if finished && record.CanRetry(d) {
+	if finished && record.CanRetry(d) && !state.IsDeclined(d) {
 		return failureActions(d)
 	}
 
@@ -69,8 +77,9 @@ func failureActions(d *v1alpha1.Delegation) []jobAction {
 		Seen:            compose.FailureID(d),
 		NeedsForce:      record.NeedsForce(d),
 		MayBePartlyDone: state.MayBePartlyDone(d),
+		SucceededTools:  screen.SucceededTools(d),
 	}
-	if !state.HasUnmetExpectation(d) {
+	if !state.NeedsVerification(d) {
 		return []jobAction{retry}
 	}
 
@@ -112,9 +121,9 @@ func cancelJob(ctx context.Context, c client.Client, d *v1alpha1.Delegation, see
 	return c.Patch(ctx, d, compose.Cancel(d))
 }
 
-// overruleJob marks a job as done, if it still has the unmet expectation that the user saw.
+// overruleJob marks a job as done, if it still has the failure that the user saw.
 func overruleJob(ctx context.Context, c client.Client, d *v1alpha1.Delegation, form url.Values) error {
-	if form.Get("seen") != compose.FailureID(d) || !state.HasUnmetExpectation(d) {
+	if form.Get("seen") != compose.FailureID(d) || !state.NeedsVerification(d) {
 		return fmt.Errorf("%s has changed since you opened the page; read it again", d.Name)
 	}
 

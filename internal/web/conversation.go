@@ -25,7 +25,9 @@ type conversation struct {
 	Queue string
 	// Actions apply to the Delegation in the URL.
 	Actions []jobAction
-	Turns   []turn
+	// DoneNeedsApprover is true if Actions has a retry, but lacks the safer alternative.
+	DoneNeedsApprover bool
+	Turns             []turn
 	// Omitted counts the messages that don't fit on the page.
 	Omitted int
 	// Revisable is the name of the last completed job.
@@ -59,6 +61,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 		Omitted:   omitted,
 		Revisable: lastCompletedJob(members),
 	}
+	page.DoneNeedsApprover = needsApproverForDone(named, page.Actions)
 	page.RevisionName = compose.RefinementName(page.Revisable, all)
 
 	// Load the latest results first, in case the page runs out of room.

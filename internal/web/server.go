@@ -226,11 +226,11 @@ func (s *server) handler(steps ...step) http.Handler {
 }
 
 var templateFuncs = template.FuncMap{
-	"afterRejection":  state.IsCompletedAfterRejection,
 	"age":             age,
 	"agent":           screen.AgentName,
 	"author":          jobAuthor,
 	"canResend":       compose.CanResend,
+	"caveat":          state.CompletionCaveat,
 	"confirmation":    screen.DescribeConfirmation,
 	"duration":        jobDuration,
 	"expectation":     screen.Expectation,
@@ -255,4 +255,5 @@ var templateFuncs = template.FuncMap{
 	"taskWarnings":    screen.TaskWarnings,
 	"timeline":        screen.Timeline,
 	"title":           jobTitle,
+	"tools":           screen.Tools,
 }

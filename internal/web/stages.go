@@ -19,6 +19,7 @@ const (
 	suspended
 	inProgress
 	completed
+	declined
 	canceled
 )
 
@@ -38,6 +39,7 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 		suspended:  {Stage: "Suspended"},
 		inProgress: {Stage: "In progress"},
 		completed:  {Stage: "Completed"},
+		declined:   {Stage: "Approval rejected"},
 		canceled:   {Stage: "Canceled"},
 	}
 
@@ -95,6 +97,8 @@ func stageOf(d *v1alpha1.Delegation, answered bool) int {
 		return inProgress
 	case d.Status.Phase == v1alpha1.PhaseCompleted && !state.IsResultMissing(d):
 		return completed
+	case state.IsDeclined(d):
+		return declined
 	case label == string(v1alpha1.PhaseCanceled):
 		return canceled
 	default:

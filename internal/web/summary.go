@@ -63,6 +63,7 @@ func summarizeMetadata(d *v1alpha1.Delegation) {
 func summarizeStatus(s *v1alpha1.DelegationStatus) {
 	s.Results = v1alpha1.Results{}
 	s.TaskMetadata = nil
+	s.Tools = nil
 	s.Question = textutil.Abbreviate(s.Question, maxSummaryText)
 	s.StateMessage = textutil.Abbreviate(s.StateMessage, maxSummaryText)
 	s.Result.Preview = textutil.Abbreviate(s.Result.Preview, maxSummaryText)

@@ -35,6 +35,8 @@ type turn struct {
 	Preview string
 	Files   []file
 	Waiting bool
+	// Overruled is true for the failure of a task whose job was then marked as done.
+	Overruled bool
 	// Reply is the job's record of the accepted reply. It is nil if the reply has its own turn.
 	Reply *v1alpha1.Reply
 
@@ -92,6 +94,7 @@ func turnsOf(d *v1alpha1.Delegation) []turn {
 			Time:       *cmp.Or(d.Status.CompletionTime, d.Status.StartTime, &d.CreationTimestamp),
 			Source:     finalResults,
 			Preview:    d.Status.StateMessage,
+			Overruled:  wasOverruledHere(d),
 			order:      afterQuestions,
 		})
 	}
@@ -105,7 +108,8 @@ func turnsOf(d *v1alpha1.Delegation) []turn {
 // eventTurns returns the sends, retries and decisions. Other events have content, and turnsOf adds them.
 func eventTurns(d *v1alpha1.Delegation) []turn {
 	var turns []turn
-	for _, event := range screen.Timeline(d) {
+	events := screen.Timeline(d)
+	for i, event := range events {
 		t := turn{Delegation: d, Time: metav1.NewTime(event.Time), Event: &event}
 
 		switch event.Label {
@@ -119,11 +123,19 @@ func eventTurns(d *v1alpha1.Delegation) []turn {
 			if questions := d.Status.Questions; len(questions) > 0 && event.Time.After(questions[0].Time.Time) {
 				t.order = afterQuestions
 			}
+			if i == len(events)-1 && wasOverruledHere(d) {
+				t.order = afterOutcome
+			}
 			turns = append(turns, t)
 		}
 	}
 
 	return turns
+}
+
+// wasOverruledHere reports whether this job, and not a deleted one, has failed and was then marked as done.
+func wasOverruledHere(d *v1alpha1.Delegation) bool {
+	return state.IsOverruled(d) && !state.HasInheritedResolution(d)
 }
 
 func setOrder(turns []turn, order int32) {

@@ -67,6 +67,9 @@ func stateName(d *v1alpha1.Delegation) string {
 	if state.HasStartedTask(d) {
 		return "Started a new task"
 	}
+	if state.IsDeclined(d) {
+		return spellReason(string(d.Status.Reason()))
+	}
 	return cmp.Or(stateNames[state.Label(d)], spellReason(state.Label(d)))
 }
 
@@ -79,6 +82,9 @@ func stateIcon(d *v1alpha1.Delegation) string {
 	stage := stageOf(d, false)
 	if stage == suspended {
 		return "Suspended"
+	}
+	if stage == declined {
+		return "Declined"
 	}
 
 	canceledByDeadline := stage == failed && d.Status.Phase == v1alpha1.PhaseCanceled

@@ -149,12 +149,28 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 		return fmt.Errorf("%s is %s, and only failed jobs can be retried. %s", d.Name, d.Status.Phase, rerun)
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s was canceled, which is final. %s", d.Name, rerun)
-	case record.NeedsForce(d) && !r.Force && state.HasLostTask(d):
-		return fmt.Errorf("%s %w (TaskNotFound). Before you add --force, ask the agent for the task again: %s", d.Name,
-			ErrNeedsForce, state.NextStep(r.Prompt, d, nil).Command)
 	case record.NeedsForce(d) && !r.Force:
-		return fmt.Errorf("%s %w (%s). To retry it anyway: %s --force", d.Name, ErrNeedsForce,
-			state.Ready(d).Reason, r.Prompt.Command("retry", d))
+		return r.explainMissingForce(d)
 	}
 	return nil
+}
+
+// explainMissingForce returns the refusal of a retry that isn't forced. If there is a safer step, that comes first.
+func (r Retry) explainMissingForce(d *v1alpha1.Delegation) error {
+	force := r.Prompt.Command("retry", d) + " --force"
+	refusal := fmt.Errorf("%s %w (%s)", d.Name, ErrNeedsForce, d.Status.Reason())
+
+	switch {
+	case state.IsDeclined(d):
+		return fmt.Errorf("%s isn't retried, because a reply has rejected it. To start it over anyway: %s", d.Name, force)
+	case state.HasLostTask(d):
+		download := state.NextStep(r.Prompt, d, nil).Command
+		return fmt.Errorf("%w. Before you add --force, ask the agent for the task again: %s", refusal, download)
+	case state.NeedsVerification(d):
+		done := state.OverruleStep(r.Prompt, d, nil).Command
+		return fmt.Errorf("%w.\nIf it was, mark the job as done: %s\nIf it wasn't, or is safe to repeat: %s",
+			refusal, done, force)
+	default:
+		return fmt.Errorf("%w. To retry it anyway: %s", refusal, force)
+	}
 }

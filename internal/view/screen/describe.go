@@ -150,6 +150,10 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		facts = append(facts, timelineFacts(d, now)...)
 	}
 
+	for _, tool := range Tools(d) {
+		facts = append(facts, Fact{"tool", tool.Name + ": " + tool.Value})
+	}
+
 	if d.Status.TaskID == "" { // the agent responded with a message instead of a task
 		add("response", d.Status.Result.Preview)
 	}
@@ -161,18 +165,13 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		facts = append(facts, Fact{"why", textutil.CleanLine(why)})
 	}
 
-	for _, fact := range Metadata(d) {
-		add("metadata", fact.Name+": "+fact.Value)
-	}
 	for _, a := range d.Status.Artifacts {
 		if !a.IsMetadata() {
 			add("artifact", describeArtifact(a))
 		}
 	}
 
-	if state.IsCompletedAfterRejection(d) {
-		add("note", d.Status.Summary)
-	}
+	add("note", state.CompletionCaveat(d))
 	if state.ContinuesFromReceipt(d) {
 		add("note", "a deleted job sent this message. To run the work again, use a new messageId")
 	}
@@ -183,7 +182,20 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		add("warning", state.RepeatedQuestionWarning)
 	}
 
-	return facts
+	return append(facts, metadataFacts(d)...)
+}
+
+// metadataFacts returns the task's metadata as one paragraph, because most of it is a framework's ids and token counts.
+func metadataFacts(d *v1alpha1.Delegation) []Fact {
+	var entries []string
+	for _, fact := range Metadata(d) {
+		entries = append(entries, fact.Name+": "+fact.Value)
+	}
+
+	if len(entries) == 0 {
+		return nil
+	}
+	return []Fact{{"metadata", strings.Join(entries, ", ")}}
 }
 
 // evidenceFacts returns what was compared with a job's expectation, as far as the status has it. The result isn't cut,
@@ -273,11 +285,7 @@ func Expectation(d *v1alpha1.Delegation) []Fact {
 
 	var facts []Fact
 	for _, tool := range expected.Tools {
-		pattern := ""
-		if tool.Response != nil {
-			pattern = formatPattern(tool.Response.Raw)
-		}
-		facts = append(facts, Fact{"tool " + Line(tool.Name, maxQuoted), pattern})
+		facts = append(facts, Fact{"tool " + Line(tool.Name, maxQuoted), describeExpectedTool(tool)})
 	}
 	if expected.Data != nil {
 		facts = append(facts, Fact{"data", formatPattern(expected.Data.Raw)})
@@ -287,6 +295,21 @@ func Expectation(d *v1alpha1.Delegation) []Fact {
 	}
 
 	return facts
+}
+
+func describeExpectedTool(tool v1alpha1.ExpectedTool) string {
+	if tool.IsNameOnly() {
+		return "to succeed"
+	}
+
+	var evidence []string
+	if tool.Response != nil {
+		evidence = append(evidence, formatPattern(tool.Response.Raw))
+	}
+	if tool.Text != "" {
+		evidence = append(evidence, "with the text "+strconv.Quote(tool.Text))
+	}
+	return strings.Join(evidence, " ")
 }
 
 // formatPattern cuts only a pattern that is too large to be checked.

@@ -82,10 +82,8 @@ func activity(d *v1alpha1.Delegation) string {
 		return "asks in a retry: " + cmp.Or(status.Question, "(no text)")
 	case state.IsAsking(d):
 		return "asks: " + cmp.Or(status.Question, "(no text)")
-	case state.IsCompletedAfterRejection(d):
-		return join("; ", status.Summary, describeCompletion(d))
 	case status.Phase == v1alpha1.PhaseCompleted:
-		return describeCompletion(d)
+		return join("; ", state.CompletionCaveat(d), describeCompletion(d))
 	case distinctReason(d) == "": // the agent reported this phase
 		return status.StateMessage
 	}

@@ -20,7 +20,7 @@ import (
 // recentRuns is the number of runs that Schedule lists.
 const recentRuns = 10
 
-// Schedule describes a schedule and its latest runs, followed by at most one next step. all must hold the Delegations
+// Schedule describes a schedule and its latest runs, followed by the next step. all must hold the Delegations
 // of its namespace. The runs are fitted into width columns, unless width is zero.
 func Schedule(
 	prompt state.Prompt, s *v1alpha1.DelegationSchedule, all []*v1alpha1.Delegation, width int, now time.Time,
@@ -46,7 +46,10 @@ func Schedule(
 		text += "\n" + List(runs[:min(len(runs), recentRuns)], options)
 	}
 
-	return text + formatStep(state.NextScheduleStep(prompt, s, runs, all), width)
+	for _, step := range state.NextScheduleSteps(prompt, s, runs, all) {
+		text += formatStep(step, width)
+	}
+	return text
 }
 
 // NextRun returns when a schedule's next run is due. It uses the schedule's time zone, so that the time matches the

@@ -43,6 +43,10 @@ func TestNextStepOfASchedule(t *testing.T) {
 			given: func(s schedule) { s.Generation++ },
 			want:  "kubectl delegation check",
 		},
+		"a run that has failed after its work is marked as done before it is retried": {
+			runs: all(nightlyRun("last", 1, v1alpha1.PhaseFailed).phase(v1alpha1.PhaseFailed, "FailedAfterWork", "")),
+			want: "kubectl delegation resolve last --done\n\nIf the work wasn't done",
+		},
 		"a question comes before the latest run": {
 			runs: all(nightlyRun("old", 2, v1alpha1.PhaseInputRequired), nightlyRun("new", 1, v1alpha1.PhaseWorking)),
 			want: "kubectl delegation reply old",

@@ -54,8 +54,12 @@ func rawTimeline(d *v1alpha1.Delegation) []Event {
 		events = append(events, questionEvents(&status.Questions[i])...)
 	}
 
+	if state.HasInheritedResolution(d) {
+		events = append(events, Event{d.CreationTimestamp.Time, "decided", "the deleted job had been marked as done"})
+		return append(events, endEvents(d, state.Label(d))...)
+	}
 	if state.IsOverruled(d) {
-		events = append(events, endEvents(d, string(v1alpha1.ReasonExpectationNotMet))...)
+		events = append(events, endEvents(d, string(v1alpha1.PhaseFailed))...)
 		return append(events, resolutionEvent(status.Delivery.Resolution))
 	}
 

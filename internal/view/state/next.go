@@ -26,7 +26,11 @@ type Step struct {
 //
 // It never reads a condition's message, because an agent can influence that.
 func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
-	d = rootCause(d, all)
+	cause := rootCause(d, all)
+	if cause != d && IsDeclined(cause) {
+		return Step{"A reply has rejected the work that this job depends on, so cancel this job", p.Command("cancel", d)}
+	}
+	d = cause
 
 	switch {
 	case isObsoleteReply(d, all):
@@ -52,6 +56,8 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	failed := record.IsFinished(d) && record.CanRetry(d)
 
 	switch {
+	case IsDeclined(d):
+		return ""
 	case HasRepeatedQuestion(d), isTaskStuck(d), NeedsCorrection(d), IsResultMissing(d), HasStartedTask(d):
 		return p.Command("describe", d)
 	case HasOpenQuestion(d):

@@ -64,7 +64,7 @@ func HasLostTask(job *v1alpha1.Delegation) bool {
 
 // failureStep returns the step for a job that ended without completing.
 func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
-	if isStopping(job) {
+	if isStopping(job) || IsDeclined(job) {
 		return Step{}
 	}
 
@@ -76,7 +76,7 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	}
 
 	retry := p.Command("retry", job)
-	if HasUnmetExpectation(job) {
+	if NeedsVerification(job) {
 		return Step{"If the work wasn't done, or is safe to repeat, retry the job", retry + " --force"}
 	}
 	if HasLostTask(job) {
@@ -100,8 +100,8 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	return Step{"Once the agent accepts such a message, retry the job", retry}
 }
 
-// OverruleStep returns the alternative if NextStep suggests retrying a job with an unmet expectation, because only the
-// user can tell whether the work was done. Otherwise it returns the zero value.
+// OverruleStep returns the step to show before NextStep if that suggests retrying a job that needs verification,
+// because only the user can tell whether the work was done. Otherwise it returns the zero value.
 func OverruleStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
 	job := rootCause(d, all)
 	if to := job.Spec.Continues; to != nil && record.IsFinished(job) {
@@ -112,7 +112,7 @@ func OverruleStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) 
 		}
 	}
 
-	if !HasUnmetExpectation(job) {
+	if !NeedsVerification(job) {
 		return Step{}
 	}
 	return Step{"Check whether the work was done. If it was, mark the job as done", p.Command("resolve", job) + " --done"}

@@ -10,33 +10,37 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// NextScheduleStep returns the one step for a schedule. runs holds its runs, newest first, and all holds the
-// Delegations of its namespace.
-func NextScheduleStep(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1alpha1.Delegation) Step {
+// NextScheduleSteps returns the step for a schedule, or the alternatives for one of its runs. runs holds its runs,
+// newest first, and all holds the Delegations of its namespace.
+func NextScheduleSteps(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1alpha1.Delegation) []Step {
 	if s.Status.ObservedGeneration != s.Generation {
-		return Step{"If no manager responds, find out why", p.Kubectl("delegation check", s.Namespace, "")}
+		return []Step{{"If no manager responds, find out why", p.Kubectl("delegation check", s.Namespace, "")}}
 	}
 
 	reason := v1alpha1.ReadyReason(s.Status.Conditions)
 	if reason == v1alpha1.ReasonInvalidSpec || reason == v1alpha1.ReasonObjectNotFound {
-		return Step{"Correct the schedule", p.Kubectl("edit delegationschedule", s.Namespace, s.Name)}
+		return []Step{{"Correct the schedule", p.Kubectl("edit delegationschedule", s.Namespace, s.Name)}}
 	}
 
 	if run := runToActOn(runs, reason); run != nil {
-		return NextStep(p, run, all)
+		return runSteps(p, run, all)
 	}
 	if s.Spec.Suspend {
-		return Step{"Resume the schedule", p.Kubectl("patch delegationschedule", s.Namespace, s.Name) + resumeFlags}
+		return []Step{{"Resume the schedule", p.Kubectl("patch delegationschedule", s.Namespace, s.Name) + resumeFlags}}
 	}
 	if reason == v1alpha1.ReasonClockSkew || reason == v1alpha1.ReasonWriteRefused {
-		return Step{} // the remedy depends on the cause, which the condition gives
+		return nil // the remedy depends on the cause, which the condition gives
 	}
 	if len(runs) > 0 {
-		return NextStep(p, runs[0], all)
+		return runSteps(p, runs[0], all)
 	}
 
 	create := p.Kubectl("delegation create", s.Namespace, "") + " --from-schedule " + s.Name
-	return Step{"To test the schedule, start an extra run", create}
+	return []Step{{"To test the schedule, start an extra run", create}}
+}
+
+func runSteps(p Prompt, run *v1alpha1.Delegation, all []*v1alpha1.Delegation) []Step {
+	return []Step{OverruleStep(p, run, all), NextStep(p, run, all)}
 }
 
 // runToActOn returns the oldest run that needs the user or holds up the schedule, or nil.

@@ -198,3 +198,18 @@ func TestRetryStepWarnsIfTheJobHadATask(t *testing.T) {
 		})
 	}
 }
+
+func TestRejectedJobGetsNoAdvice(t *testing.T) {
+	job := newJob("Failed", "ApprovalRejected", withTask)
+
+	assert.Equal(t, "next step", NextStep(Prompt{}, job, nil), Step{})
+	assert.Equal(t, "alternative", OverruleStep(Prompt{}, job, nil), Step{})
+	assert.Equal(t, "command", SuggestCommand(Prompt{}, job), "")
+}
+
+func TestJobThatDependsOnARejectedOneIsCanceled(t *testing.T) {
+	waiting := newDelegation("next", "Pending", "DependencyFailed", withInputsFrom("x"))
+	all := []*v1alpha1.Delegation{newJob("Failed", "ApprovalRejected", withTask), waiting}
+
+	assert.Equal(t, "command", NextStep(Prompt{Namespace: "books"}, waiting, all).Command, "kubectl delegation cancel next")
+}

@@ -54,6 +54,15 @@ func Summary(d *v1alpha1.Delegation) string {
 	}
 }
 
+// CompletionCaveat returns what qualifies a success that the agent has reported, such as "pay ran 2 times" or
+// "completed after a rejection". It is empty if nothing does.
+func CompletionCaveat(d *v1alpha1.Delegation) string {
+	if d.Status.Reason() != v1alpha1.ReasonCompleted || d.Spec.Continues != nil || IsMarkedDone(d) {
+		return ""
+	}
+	return d.Status.Summary
+}
+
 // Labels returns the values of Label that aren't phases.
 func Labels() []string {
 	labels := []string{v1alpha1.ConditionStalled}
@@ -80,7 +89,7 @@ func Urgency(d *v1alpha1.Delegation) int {
 	switch {
 	case code == Waiting, code == Unknown, NeedsCorrection(d):
 		return urgencyNeedsAttention
-	case code == Done, canceled:
+	case code == Done, canceled, IsDeclined(d):
 		return urgencyDone
 	case code == Unsuccessful, code == ResultMissing:
 		return urgencyFailed

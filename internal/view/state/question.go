@@ -119,14 +119,3 @@ func HasEndedUnaccepted(reply *v1alpha1.Delegation) bool {
 func HasStartedTask(reply *v1alpha1.Delegation) bool {
 	return reply.Status.Reason() == v1alpha1.ReasonOtherTaskStarted
 }
-
-// IsCompletedAfterRejection reports whether a job has completed although the reply to its last question was a
-// rejection. Its summary says so.
-func IsCompletedAfterRejection(d *v1alpha1.Delegation) bool {
-	if d.Status.Reason() != v1alpha1.ReasonCompleted || IsMarkedDone(d) {
-		return false
-	}
-
-	question := d.Status.LatestQuestion()
-	return question != nil && question.IsReplied() && question.Reply.Rejection
-}

@@ -37,13 +37,29 @@ func IsMarkedDone(d *v1alpha1.Delegation) bool {
 	return resolvedAsDone && d.Status.Phase == v1alpha1.PhaseCompleted
 }
 
-// HasUnmetExpectation reports whether a job has failed because of spec.expect, and can be marked as done or retried.
-func HasUnmetExpectation(d *v1alpha1.Delegation) bool {
-	return record.CanRetry(d) && record.Read(d).CanOverrule()
+// NeedsVerification reports whether a job has failed although its work may be done, so that the user has to check and
+// then either mark it as done or retry it. The reason is ExpectationNotMet or FailedAfterWork.
+func NeedsVerification(d *v1alpha1.Delegation) bool {
+	return record.CanRetry(d) && record.Read(d).CanOverrule() && !IsDeclined(d)
 }
 
-// IsOverruled reports whether a job was marked as done after it had failed its expectation, and so has kept its
-// results. Any other job ends with that decision, which sets status.omittedArtifacts.
+// IsDeclined reports whether a job has failed by an approver's decision. That is no accident, so there is nothing to
+// fix, and nothing should suggest a retry.
+func IsDeclined(d *v1alpha1.Delegation) bool {
+	return d.Status.Reason().Class() == v1alpha1.ClassDeclined && record.IsFinished(d)
+}
+
+// HasInheritedResolution reports whether a job's resolution is that of a deleted job. A receipt keeps no author.
+func HasInheritedResolution(d *v1alpha1.Delegation) bool {
+	resolution := d.Status.Delivery.Resolution
+	if resolution == nil || resolution.Author != "" {
+		return false
+	}
+	return ContinuesFromReceipt(d) && !resolution.Time.After(d.CreationTimestamp.Time)
+}
+
+// IsOverruled reports whether a job was marked as done after its task had ended, and so has kept its results. Any other
+// job ends with that decision, which sets status.omittedArtifacts.
 func IsOverruled(d *v1alpha1.Delegation) bool {
 	if !IsMarkedDone(d) || d.Spec.Continues != nil {
 		return false

@@ -36,7 +36,8 @@ func TestUnmetExpectationShowsTheEvidenceAndBothWaysOn(t *testing.T) {
 		exitFailed, "no result of the tool refund matches", "kubectl delegation describe x")
 
 	assert.Equal(t, "stdout", ran.Stdout, "")
-	expectOutput(t, s, "result x", exitFailed)
+	result := expectOutput(t, s, "result x", exitFailed, "warning: x has failed")
+	assert.Equal(t, "result", result.Stdout, "It is refunded.")
 	expectOutput(t, s, "describe x", exitSuccess,
 		`expects tool refund {"state":"refunded"}`,
 		"result It is refunded.",
@@ -68,7 +69,7 @@ func TestOverruledJobKeepsItsResults(t *testing.T) {
 			assert.Equal(t, "stderr", result.Stderr, "")
 			expectOutput(t, s, "artifacts x", exitSuccess, "To print the main result")
 			described := expectOutput(t, s, "describe x", exitSuccess,
-				"ended ExpectationNotMet after", "admin chose Done: checked", "kubectl delegation result x")
+				"ended Failed after", "admin chose Done: checked", "kubectl delegation result x")
 			assert.Omits(t, "stdout", described.Stdout, "no results")
 			startWebUI(t, s).expectNot("conversation/x", "no results")
 			s.AwaitPhase("next", v1alpha1.PhaseCompleted)
@@ -83,7 +84,7 @@ func TestUnmetExpectationIsRetriedOnlyByForce(t *testing.T) {
 	s.Create(s.Script("x", "now").MessageID("m").ExpectText("retry-1").Build())
 	s.AwaitReason("x", v1alpha1.ReasonExpectationNotMet)
 
-	expectOutput(t, s, "retry x", exitError, "its work may have been done", "retry x --force")
+	expectOutput(t, s, "retry x", exitError, "its work may have been done", "resolve x --done If it wasn't", "retry x --force")
 	expectOutput(t, s, "retry x --force --wait", exitSuccess, "result of m-retry-1")
 
 	agent.RequireTasks("x", "m", "m-retry-1")
@@ -106,6 +107,53 @@ func TestExpectationOfARefinementACopyAndARepeatedCommand(t *testing.T) {
 	t.Run("a repeated command warns that it changes nothing", func(t *testing.T) {
 		expectOutput(t, s, create+"booked", exitSuccess, "unchanged", "isn't checked against this expectation")
 	})
+}
+
+func TestRepeatedCreateFailsOnlyIfASuccessWasNotCheckedAgainstItsExpectation(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, harness.AnswerCompletedTask)).Build())
+	create := func(name, expected string) string {
+		return "create " + name + " --agent " + harness.AgentName + " --text Pay --expect-text " + expected
+	}
+	requireOutput(t, s, create("green", "42")+" --wait", exitSuccess)
+	requireOutput(t, s, create("red", "paid")+" --wait", exitFailed)
+
+	refused := expectOutput(t, s, create("green", "paid"), exitError, "wasn't checked against this expectation")
+	assert.Omits(t, "error", refused.Stderr, "another name", "messageId")
+	expectOutput(t, s, create("red", "42"), exitSuccess, "unchanged")
+
+	requireOutput(t, s, "resolve red --done", exitSuccess)
+	expectOutput(t, s, create("red", "42"), exitSuccess, "unchanged")
+}
+
+func TestRetryNamesTheToolsThatHaveSucceeded(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	s.Create(s.RemoteAgent(harness.StartInstantAgent(t, claimRefund)).Build(), s.Message("x", "Refund").ExpectText("paid").Build())
+	s.AwaitReason("x", v1alpha1.ReasonExpectationNotMet)
+
+	startWebUI(t, s).expect("conversation/x", "1 succeeded, 0 failed", "These tools have already succeeded")
+	expectOutput(t, s, "retry x --force", exitSuccess, "these tools have already succeeded for x: refund")
+}
+
+func TestRejectedJobIsRetriedOnlyByName(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	startScripted(t, s)
+	s.Create(s.Script("x", "now ask=Pay?").ExpectText("paid").Build())
+	s.AwaitPhase("x", v1alpha1.PhaseInputRequired)
+	s.Create(s.Reply("no", "x", "reject").Build())
+	s.AwaitReason("x", v1alpha1.ReasonApprovalRejected)
+
+	expectOutput(t, s, "retry --failed --force", exitSuccess, "Skipped 1 job that a reply has rejected")
+	expectOutput(t, s, "retry x", exitError, "a reply has rejected it")
+	startWebUI(t, s).expectNot("conversation/x", "Retry this job")
+	assert.Equal(t, "request", s.Get("x").Spec.RetryRequest, nil)
+
+	expectOutput(t, s, "retry x --force", exitSuccess, "x retrying")
 }
 
 func TestJobThatCompletesAfterARejectionSaysSoBesideItsResult(t *testing.T) {

@@ -178,7 +178,10 @@ func TestTablesAndSchedulesAreReadableOnDesktopAndPhone(t *testing.T) {
 	cleanup := s.Schedule("0 2 * * *", s.Delegation("cleanup").Build())
 	cleanup.Spec.TimeZone = new("Europe/Berlin")
 	s.Create(cleanup)
-	s.Kubectl("label", "delegation", "volumes", v1alpha1.ScheduleLabel+"=cleanup")
+	s.startScripted("storage", task("FAILED", strings.Repeat("The volume is still mounted. ", 8), nil))
+	s.Create(s.Delegation("cleanup-29846520").Agent("storage").Build())
+	s.AwaitPhase("cleanup-29846520", v1alpha1.PhaseFailed)
+	s.Kubectl("label", "delegation", "volumes", "cleanup-29846520", v1alpha1.ScheduleLabel+"=cleanup")
 
 	s.browse("readOnDesktopAndPhone", s.webUIOf("anna"))
 }

@@ -314,6 +314,11 @@ const checks = {
     await see(page, '02:00 Europe/Berlin');
     await see(page.locator('.runs time'), /GMT-[45]/);
     await photograph('schedules');
+    for (const width of [1280, 390]) {
+      await page.setViewportSize({ width, height: 800 });
+      const { height } = await page.getByRole('link', { name: 'cleanup-29846520' }).boundingBox();
+      assert.ok(height < 60, `a long summary squeezes a run's name to a height of ${height}px at ${width}px`);
+    }
   },
 
   async checkAccessibility(address) {

@@ -57,14 +57,26 @@ func TestJobWithAnUnmetExpectationIsMarkedAsDoneOrRetried(t *testing.T) {
 		assert.Equal(t, "resolution", s.Get("stale").Spec.Resolution, nil)
 	})
 
-	t.Run("an editor without the approve verb is offered only a retry", func(t *testing.T) {
+	t.Run("an editor without the approve verb may mark it as done", func(t *testing.T) {
 		fail("edited")
 
 		page := request(t, s.linkOf("edda")("conversation/edited"), "")
 
-		assert.Contains(t, page.url, page.body, "Retry this job")
-		assert.Omits(t, page.url, page.body, "Mark this job as done")
+		assert.Contains(t, page.url, page.body, "Mark this job as done", "Retry this job")
 	})
+}
+
+func TestEditorIsToldWhoMayMarkAFailureAfterWorkAsDone(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.EnforceApproverPolicy()
+	s.grant("edda", editor, viewer)
+	s.createWithStatus(s.Delegation("pay"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork, "")
+
+	page := request(t, s.linkOf("edda")("conversation/pay"), "")
+
+	assert.Contains(t, page.url, page.body, "both an editor and an approver can mark this job as done", "Retry this job")
+	assert.Omits(t, page.url, page.body, "Mark this job as done")
 }
 
 func TestListShowsARejectionBeforeTheResult(t *testing.T) {

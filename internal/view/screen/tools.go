@@ -1,0 +1,41 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package screen
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// Tools returns each tool that the agent has reported for a job's task, with the outcomes of its calls.
+func Tools(d *v1alpha1.Delegation) []Fact {
+	var facts []Fact
+	for _, tool := range d.Status.Tools {
+		calls := fmt.Sprintf("%d succeeded, %d failed", tool.Succeeded, tool.Failed)
+		facts = append(facts, Fact{Line(tool.Name, maxQuoted), calls})
+	}
+
+	return facts
+}
+
+// SucceededTools returns the tools whose work a retry may repeat, such as "lookup, pay (2 times)". It is empty if none
+// was reported, which doesn't mean that none ran.
+func SucceededTools(d *v1alpha1.Delegation) string {
+	var names []string
+	for _, tool := range d.Status.Tools {
+		if tool.Succeeded == 0 {
+			continue
+		}
+
+		name := Line(tool.Name, maxQuoted)
+		if tool.Succeeded > 1 {
+			name += fmt.Sprintf(" (%d times)", tool.Succeeded)
+		}
+		names = append(names, name)
+	}
+
+	return strings.Join(names, ", ")
+}
