@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	viewstate "github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // decisionEvents returns the replies, resolutions and retries that users have requested. It omits those restored from a
@@ -21,7 +22,7 @@ func decisionEvents(d *v1alpha1.Delegation) []event {
 
 func resolutionEvents(d *v1alpha1.Delegation) []event {
 	resolution := d.Status.Delivery.Resolution
-	if resolution == nil {
+	if resolution == nil || viewstate.HasInheritedResolution(d) {
 		return nil
 	}
 

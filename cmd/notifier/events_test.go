@@ -60,6 +60,35 @@ func TestUnmetExpectationIsAFailureAndNoCompletion(t *testing.T) {
 	}
 }
 
+func TestRejectedApprovalIsNoFailure(t *testing.T) {
+	d := &v1alpha1.Delegation{Status: finished(v1alpha1.PhaseFailed, v1alpha1.ReasonApprovalRejected)}
+
+	if events := allEvents(d); len(events) != 0 {
+		t.Errorf("got the events %+v, want none", events)
+	}
+}
+
+func TestCompletionSaysFirstThatAToolRanTwice(t *testing.T) {
+	d := &v1alpha1.Delegation{Status: finished(v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted)}
+	d.Status.Summary = "pay ran 2 times"
+
+	const want = "Note: pay ran 2 times."
+	if got := completionEvents(d)[0].text; !strings.HasPrefix(got, want) {
+		t.Errorf("the text is %q, want it to begin with %q", got, want)
+	}
+}
+
+func TestDoneFromAReceiptIsNoNewDecision(t *testing.T) {
+	d := &v1alpha1.Delegation{Status: finished(v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted)}
+	d.CreationTimestamp = *d.Status.CompletionTime
+	d.Status.RecoveredBy = v1alpha1.RecoveredByReceipt
+	d.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionDone, Time: d.CreationTimestamp}
+
+	if events := decisionEvents(d); len(events) != 0 {
+		t.Errorf("got the events %+v, want none", events)
+	}
+}
+
 func TestQuestionOfARetryWarnsOfTheEarlierTask(t *testing.T) {
 	d := &v1alpha1.Delegation{Status: asking("Refund?")}
 	d.Status.Delivery.Retry = 1

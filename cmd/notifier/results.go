@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	viewstate "github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // completionEvents returns an event if d is a completed job, unless it was restored from a backup.
@@ -23,6 +24,9 @@ func completionEvents(d *v1alpha1.Delegation) []event {
 		title:   "the work for agent " + d.Spec.AgentRef.Name + " has completed",
 		text:    describeResult(status),
 		time:    status.CompletionTime.Time,
+	}
+	if caveat := viewstate.CompletionCaveat(d); caveat != "" {
+		e.text = "Note: " + caveat + ".\n" + e.text
 	}
 	if status.OmittedArtifacts != nil && d.Spec.Output.Store != v1alpha1.OutputNone {
 		e.title += ", but results are missing"
