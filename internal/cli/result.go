@@ -157,9 +157,14 @@ func (p *plugin) openBucket() *results.Bucket {
 
 // printWarnings prints the caveats about a job's result that the exit code doesn't convey.
 func (p *plugin) printWarnings(d *v1alpha1.Delegation) {
+	hasTaskFailed := d.Status.State == v1alpha1.TaskStateFailed || d.Status.State == v1alpha1.TaskStateRejected
+
 	if state.HasUncomparedTask(d) {
 		p.note("warning: %s has the task that the agent already had for messageId %s, and the messages can't be "+
 			"compared. A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
+	}
+	if state.IsOverruled(d) && hasTaskFailed {
+		p.note("warning: %s was marked as done after its task had failed, so its result may be an error message", d.Name)
 	}
 	if missing := state.DescribeMissingJobResults(p.prompt, d); missing != "" && record.IsFinished(d) {
 		p.note("warning: %s: %s", d.Name, missing)

@@ -75,7 +75,7 @@ data:
     # These two end the Delegation as Completed or as Failed. Neither cancels a running task.
     - name: done
       action.lua: |
-        obj.spec.resolution = { action = "Done", attempt = obj.status.attempts or 0, taskId = obj.status.taskId }
+        obj.spec.resolution = { action = "Done", attempt = obj.status.attempts, taskId = obj.status.taskId }
         obj.spec.resolution.author = "system:serviceaccount:argocd:argocd-server"
         return obj
     - name: abandon

@@ -71,7 +71,8 @@ func TestEditorIsToldWhoMayMarkAFailureAfterWorkAsDone(t *testing.T) {
 	s := newScene(t)
 	s.EnforceApproverPolicy()
 	s.grant("edda", editor, viewer)
-	s.createWithStatus(s.Delegation("pay"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork, "")
+	s.createWithStatus(s.Delegation("pay"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork,
+		`"taskId":"t-1","state":"TASK_STATE_FAILED","delivery":{"state":"Accepted"},`)
 
 	page := request(t, s.linkOf("edda")("conversation/pay"), "")
 
