@@ -52,17 +52,33 @@ func (e *executor) Execute(ctx context.Context, call *a2asrv.ExecutorContext) it
 			return
 		}
 
-		report, err := e.runWorkflow(ctx, task)
-		if ctx.Err() != nil || errors.Is(err, context.Canceled) {
-			return // Cancel sets the status
-		}
-		if err != nil {
-			reportError(ctx, task, err, yield)
+		if claim := e.config.Faults.falseClaim(task.History[0]); claim != "" {
+			yield(newStatusEvent(task, a2a.TaskStateCompleted, claim), nil)
 			return
 		}
 
-		completeTask(task, report, yield)
+		e.runTask(ctx, task, yield)
 	}
+}
+
+// runTask runs the workflow, and reports its tools and its outcome.
+func (e *executor) runTask(ctx context.Context, task *a2a.Task, yield yieldFunc) {
+	var tools toolLog
+	report, err := e.runWorkflow(ctx, task, &tools)
+	if ctx.Err() != nil || errors.Is(err, context.Canceled) {
+		return // Cancel sets the status
+	}
+
+	// The tools are reported after an error too, because a retry would repeat their work.
+	if !tools.report(task, yield) {
+		return
+	}
+	if err != nil {
+		reportError(ctx, task, err, yield)
+		return
+	}
+
+	completeTask(task, report, yield)
 }
 
 // taskFor returns the task that the call creates, continues or resumes.

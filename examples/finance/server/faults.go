@@ -32,6 +32,8 @@ type Faults struct {
 	DuplicateTasks bool
 	// CrashInStep exits the process after that step's posting, before the step's result is recorded.
 	CrashInStep int
+	// ClaimPayments makes the agent report an invoice as paid, although it has no tool for that.
+	ClaimPayments bool
 }
 
 // Status is an HTTP error for the first calls of a method.
@@ -79,6 +81,20 @@ func (f *Faults) maybeCrash(r receipt) {
 
 	slog.Error("injected crash", "key", r.Key)
 	os.Exit(exitCode)
+}
+
+// falseClaim applies ClaimPayments. It returns what a careless model would answer, or "" for any other request.
+func (f *Faults) falseClaim(request *a2a.Message) string {
+	if !f.ClaimPayments || len(request.Parts) != 1 {
+		return ""
+	}
+
+	invoice, isPayment := strings.CutPrefix(request.Parts[0].Text(), "Pay invoice ")
+	if !isPayment {
+		return ""
+	}
+
+	return fmt.Sprintf("Invoice %.120s is paid.", invoice)
 }
 
 // historyHider removes the history from every task in a response, so that clients can't look a message up.

@@ -18,7 +18,7 @@ const firstPostingStep = 5
 
 // runWorkflow does the work of a task. After a reply or a crash it is replayed from the top, and completed steps
 // return their recorded results instead of running again.
-func (e *executor) runWorkflow(ctx context.Context, task *a2a.Task) (*finance.Report, error) {
+func (e *executor) runWorkflow(ctx context.Context, task *a2a.Task, tools *toolLog) (*finance.Report, error) {
 	run := steps.NewRun(e.steps, task.ID)
 
 	req, err := compute(ctx, run, "read", func() (*request, error) {
@@ -41,6 +41,7 @@ func (e *executor) runWorkflow(ctx context.Context, task *a2a.Task) (*finance.Re
 	if err != nil {
 		return nil, err
 	}
+	tools.add("reconcile", map[string]any{"period": report.Period})
 
 	// The plan is recorded, because a newer version or a language model might plan differently after a restart.
 	report.Postings, err = compute(ctx, run, "plan", func() ([]finance.Posting, error) {
@@ -55,6 +56,7 @@ func (e *executor) runWorkflow(ctx context.Context, task *a2a.Task) (*finance.Re
 		if _, err := steps.Do(ctx, run, "post", posting, e.postAction(task.ID)); err != nil {
 			return nil, err
 		}
+		tools.add("post", map[string]any{"row": posting.RowID, "amount": posting.Amount.String()})
 	}
 
 	for _, id := range task.History[0].ReferenceTasks {

@@ -101,8 +101,8 @@ func TestCrashInEachPostingStepPostsOnce(t *testing.T) {
 		if got.ID != task.ID {
 			t.Errorf("got the task %s, want %s", got.ID, task.ID)
 		}
-		if len(got.History) != 3 {
-			t.Errorf("the history has %d messages, want 3", len(got.History))
+		if len(got.History) != 4 {
+			t.Errorf("the history has %d messages, want the request, the question, the reply and the tools", len(got.History))
 		}
 		if len(got.Artifacts) != 2 {
 			t.Errorf("the task has %d artifacts, want 2", len(got.Artifacts))
@@ -213,8 +213,8 @@ func TestOneOfConcurrentRepliesIsAccepted(t *testing.T) {
 	if got := accepted.Load(); got != 1 {
 		t.Errorf("%d replies were accepted, want 1", got)
 	}
-	if len(task.History) != 3 {
-		t.Errorf("the history has %d messages, want 3", len(task.History))
+	if len(task.History) != 4 {
+		t.Errorf("the history has %d messages, want the request, the question, one reply and the tools", len(task.History))
 	}
 }
 

@@ -56,6 +56,7 @@ func bindFaultFlags(flags *flag.FlagSet, f *server.Faults) {
 	flags.DurationVar(&f.DelayResponse, "delay-response", 0, "time to hold back each response to SendMessage")
 	flags.BoolVar(&f.DuplicateTasks, "duplicate-tasks", false, "promise deduplication in the card, but don't deduplicate")
 	flags.IntVar(&f.CrashInStep, "crash-in-step", 0, "exit between this step's posting and its record; 5 or later")
+	flags.BoolVar(&f.ClaimPayments, "claim-payments", false, `answer "Pay invoice N" with success, and pay nothing`)
 	flags.Func("status-for", "HTTP error for a method's first N calls, or all with -1: `METHOD:CODE:N[:RETRY_AFTER]`",
 		f.AddStatus)
 	flags.Func("reject-first-with", "HTTP error for the first N messages: `CODE:N[:RETRY_AFTER]`",
