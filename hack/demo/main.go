@@ -2,7 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Command demo runs the worked example on a local control plane: an agent loses its first response, and still does
-// the work only once. Run it from the repository root, after make control-plane build.
+// the work only once. It then claims work that it hasn't done, and that job fails. Run the command from the repository
+// root, after make control-plane build.
 package main
 
 import (

@@ -36,6 +36,9 @@ const (
 	selectExample = "--selector=example"
 )
 
+// falseClaim is the job that the agent only claims to have done.
+const falseClaim = "pay-invoice-1042"
+
 // lineWidth is how much of an agent's text the demo shows.
 const lineWidth = 110
 
@@ -63,13 +66,14 @@ func Up(ctx context.Context, o Options) error {
 	d := newDemo(ctx, o)
 	d.printf("Starting a control plane, the operator, and a finance agent that will lose its first response.\n")
 	d.setUp()
-	agentURL := d.startAgent("--lose-responses=1", "--delay=3s")
+	agentURL := d.startAgent("--lose-responses=1", "--claim-payments", "--delay=3s")
 	samples := d.patchSamples(agentURL)
 
 	d.showLostResponse(samples)
 	d.showApproval()
 	d.showRevision(samples)
 	d.showAgentCounts(agentURL)
+	d.showFalseClaim()
 	d.showNextSteps()
 
 	return d.err()
@@ -127,7 +131,8 @@ func (d *demo) showRevision(samples string) {
 	d.kubectl("apply", "-f", samples)
 	d.waitForPhase(v1alpha1.PhaseCompleted, revision)
 
-	d.printf("The operator refuses m-90, because the task has ended. The revision is a new task.\n")
+	d.printf("The task has ended, so the operator doesn't send m-90: %s is Rejected.\n", lateQuestion)
+	d.printf("The revision is a new task, and completes.\n")
 }
 
 // showAgentCounts prints how many tasks the agent created for each message, and compares them with the Delegations.
@@ -177,6 +182,22 @@ func (d *demo) agentRecords(agentURL string) []agentRecord {
 	d.check(json.Unmarshal(output, &records))
 
 	return records
+}
+
+// showFalseClaim sends the job of README.md, which expects evidence that the agent can't give.
+func (d *demo) showFalseClaim() {
+	d.printTitle("5. A job that expects evidence: pay invoice 1042, with the tool pay")
+
+	d.kubectl("delegation", "create", falseClaim, "--agent", "finance", "--text", "Pay invoice 1042",
+		"--expect-tool", `pay={"invoice": "1042", "state": "paid"}`)
+	d.waitForPhase(v1alpha1.PhaseFailed, falseClaim)
+
+	status := d.delegation(falseClaim).Status
+	d.printf("The agent reports success: %s\n", screen.Line(status.StateMessage, lineWidth-30))
+	d.printVerified(len(status.Tools) == 0, "But it has called no tool, so "+falseClaim+" is Failed.")
+
+	caught := status.Reason() == v1alpha1.ReasonExpectationNotMet
+	d.printVerified(caught, "\n    >>> The agent CLAIMED the work, and the job is RED. <<<")
 }
 
 // showNextSteps leaves a job for the user to approve in the web UI.

@@ -34,11 +34,13 @@ func TestDemo(t *testing.T) {
 	playDemoAndAddSchedule(t, demo)
 	playDemoAndAddSchedule(t, demo)
 
-	t.Run("shows the recovery each time", func(t *testing.T) {
+	t.Run("shows the recovery and the false claim each time", func(t *testing.T) {
 		for _, want := range []string{
 			"sent the same message again",
 			"296 of 299 ledger entries matched",
 			"SENT TWICE, and the work was DONE ONCE",
+			"reports success: Invoice 1042 is paid.",
+			"CLAIMED the work, and the job is RED",
 		} {
 			if n := strings.Count(output.String(), want); n != 2 {
 				t.Errorf("two demos showed %q %d times; want 2", want, n)
