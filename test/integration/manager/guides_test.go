@@ -139,12 +139,14 @@ var scaffolds = map[string]scaffold{
 	"Pass a result to another agent": {
 		setup: `kubectl delegation agent add auditor http://127.0.0.1:8101`,
 	},
-	"Choose the evidence": {
-		verify: `kubectl apply --dry-run=server -f refund.yaml`,
+	"Expect a tool": {
+		verify: `exits 1 kubectl patch delegation first --type merge -p '{"spec": {"expect": {"tools": [{"name": "post"}]}}}'
+			prints 'post ran 4 times' reconcile repeated --agent finance --expect-tool post --wait`,
 	},
-	"Decide about a job that has failed its expectation": {
-		setup:  `exits 2 reconcile october --agent finance --expect-text 'of 2026-10' --wait`,
-		verify: `prints '^# Reconciliation' kubectl delegation result october`,
+	"Decide about a job that has failed": {
+		firstExitCode: 2,
+		verify: `prints '^# Reconciliation' kubectl delegation result typo
+			kubectl patch delegation typo --type merge -p '{"spec": {"expect": {"tools": [{"name": "reconcile"}]}}}'`,
 	},
 	"Reply to a question": {
 		setup: askForApproval,
