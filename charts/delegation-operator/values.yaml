@@ -177,7 +177,7 @@ networkPolicy:
 
 approverPolicy:
   # Allows replies only from users who have the approve verb on delegations.
-  # Marking a job as done requires that verb too, unless the job is Unknown.
+  # Marking a job as done requires that verb too, unless the job is Unknown or has failed with ExpectationNotMet.
   enabled: false
 
 sharedRoles:
