@@ -88,7 +88,7 @@ func (s *sim) problemOfFinished(id int, d *v1alpha1.Delegation) string {
 		return "a duplicate task isn't canceled"
 	case record.IsRetryPending(d):
 		return "a request for a retry isn't carried out"
-	case hasUnmetExpectation(d) && isResolvedAsDone(d) && record.Read(d).ExplainRefusedResolution(*d.Spec.Resolution) == "":
+	case canBeOverruled(d) && isResolvedAsDone(d) && record.Read(d).ExplainRefusedResolution(*d.Spec.Resolution) == "":
 		return "a user's resolution isn't carried out"
 	case d.Status.State == v1alpha1.TaskStateFailed && s.isRetryOwed(id, d):
 		return "spec.retry allows a further task"
@@ -97,14 +97,16 @@ func (s *sim) problemOfFinished(id int, d *v1alpha1.Delegation) string {
 	}
 }
 
-// isRetryOwed reports whether spec.retry has allowed a further task at all times, and no duplicate stood in its way.
+// isRetryOwed reports whether spec.retry has allowed a further task at all times, and neither a duplicate nor an expected tool stood in
+// its way.
 func (s *sim) isRetryOwed(id int, d *v1alpha1.Delegation) bool {
 	_, earlierTasks := record.SplitMessageID(d.Status.Delivery.MessageID)
 	forbidsRetry := func(version *v1alpha1.Delegation) bool {
 		spec := &version.Spec
 		isExhausted := spec.Retry == nil || spec.Retry.Limit <= earlierTasks
 		endedWithDuplicate := version.Status.Phase.Finished() && record.MayBeDoneByDuplicate(&version.Status)
-		return isExhausted || spec.Cancel || spec.NotAfter != nil || endedWithDuplicate
+		isStopped := spec.Cancel || spec.NotAfter != nil
+		return isExhausted || isStopped || endedWithDuplicate || s.taskOf(d).hasFailedAfterWork(version)
 	}
 
 	return !s.server.objects[id].hasVersion(forbidsRetry)

@@ -277,7 +277,7 @@ func (s *sim) checkClass(d *v1alpha1.Delegation) {
 	}
 
 	class := d.Status.Reason().Class()
-	isFinal := class == v1alpha1.ClassReady || class == v1alpha1.ClassFailed
+	isFinal := class == v1alpha1.ClassReady || class.Unsuccessful()
 	if isFinal != d.Status.Phase.Finished() {
 		s.violate(promiseClass, "%s has a reason of class %q; it is %s", d.Name, class, formatStatus(d))
 	}

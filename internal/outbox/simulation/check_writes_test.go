@@ -44,6 +44,7 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 	case verbRetry:
 		retry := write.step.(outbox.BeginRetry).Journal.Retry
 		s.checkRetryAfterSuccess(old)
+		s.checkRetryAfterWork(old)
 		s.checkRetry(write.id, old, retry)
 		s.noteRetry(write.id, old, retry)
 	case verbResume:

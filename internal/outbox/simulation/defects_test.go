@@ -254,6 +254,12 @@ var hookedDefects = []struct {
 		firstSeed:  307,
 		wantBroken: promiseNoRerun,
 	},
+	{
+		name:       "a failure after the work is retried without force",
+		hooks:      defectHooks{next: misreads(forceRequest)},
+		firstSeed:  1,
+		wantBroken: promiseWorkOnce,
+	},
 }
 
 func appendAttemptToID(attempt *sendAttempt) {

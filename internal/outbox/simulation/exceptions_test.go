@@ -32,7 +32,8 @@ var waivers = []struct {
 		exception:   "a user has removed a journal",
 		hasHappened: anyDelegation(func(f *groundTruth) bool { return f.lostJournal }),
 		ends: allBut(promiseOneTask, promiseOneInDoubt, promiseNewID, promiseRetries, promiseJournalFirst, promiseSwap,
-			promiseOwnResult, promiseSucceeded, promiseOneReply, promiseQuestion, promiseStopped, promiseNoLoop, promiseEvidence, promiseNoRerun),
+			promiseOwnResult, promiseSucceeded, promiseOneReply, promiseQuestion, promiseStopped, promiseNoLoop,
+			promiseEvidence, promiseNoRerun, promiseWorkOnce),
 	},
 	{
 		exception:   "a Delegation was restored or applied again",

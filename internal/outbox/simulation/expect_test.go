@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -14,13 +15,16 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file has the jobs with spec.expect: what users expect, the verdicts on what agents return, and the checks of P17 and P18.
+// This file has the jobs with spec.expect: what users expect, the verdicts on what agents return, and the checks of P17 to P19.
 
 // An agent reports success with one of two answers, and a job expects one of them as its text.
 const (
 	answerPaid     = "paid"
 	answerDeclined = "declined"
 )
+
+// toolPay is the agents' only tool. It succeeds in a task whose answer is answerPaid, also if that task fails afterwards.
+const toolPay = "pay"
 
 // newExpectationDice returns the dice for answers and expectations. Their draws don't shift the others.
 func newExpectationDice(seed uint64) dice {
@@ -39,17 +43,34 @@ func (s *sim) drawExpectation() *v1alpha1.Expectation {
 	if s.seed%5 != 2 || !s.expectationDice.chance(85) {
 		return nil
 	}
-	return &v1alpha1.Expectation{Text: answerPaid}
+	if s.expectationDice.chance(40) {
+		return &v1alpha1.Expectation{Text: answerPaid}
+	}
+	return expectationOfTool()
 }
 
-// planExpectationEdit may let a user expect the other answer, at any point of a job's life.
+// expectationOfTool names the tool, without a pattern.
+func expectationOfTool() *v1alpha1.Expectation {
+	return &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: toolPay}}}
+}
+
+func expectsTool(d *v1alpha1.Delegation) bool {
+	return d.Spec.Expect != nil && len(d.Spec.Expect.Tools) > 0
+}
+
+// planExpectationEdit may let a user expect the other answer or the tool, at any point of a job's life.
 func (s *sim) planExpectationEdit(id int) {
 	if s.expectationDice.chance(70) {
 		return
 	}
 
-	edit := func(d *v1alpha1.Delegation) { d.Spec.Expect = &v1alpha1.Expectation{Text: answerDeclined} }
-	s.after(s.expectationDice.between(time.Second, s.plan.faultPeriod), s.editAction(id, "expects "+answerDeclined, edit))
+	expected := &v1alpha1.Expectation{Text: answerDeclined}
+	if s.expectationDice.chance(50) {
+		expected = expectationOfTool()
+	}
+
+	edit := func(d *v1alpha1.Delegation) { d.Spec.Expect = expected }
+	s.after(s.expectationDice.between(time.Second, s.plan.faultPeriod), s.editAction(id, "expects "+formatExpectation(expected), edit))
 }
 
 // planOverrule may let a user find the work of a job done, although its expectation isn't met.
@@ -60,7 +81,7 @@ func (s *sim) planOverrule(id int) {
 
 	s.after(s.expectationDice.between(time.Millisecond, 5*time.Minute), func() {
 		d := s.server.current(id)
-		if d == nil || !hasUnmetExpectation(d) || s.quiet {
+		if d == nil || !canBeOverruled(d) || s.quiet {
 			return
 		}
 
@@ -69,47 +90,103 @@ func (s *sim) planOverrule(id int) {
 	})
 }
 
-// giveVerdicts judges the responses that may complete a job, as the controller does before each decision.
+// giveVerdicts judges the responses that may end a job, as the controller does before each decision.
 func (s *sim) giveVerdicts(scope *reconcileScope, calls outbox.Calls) {
 	job := scope.delegation
 	if isReply(job) {
 		job = scope.related.job
 	}
-	if job == nil || job.Spec.Expect == nil || job.Status.Phase.Finished() {
+	if job == nil || job.Status.Phase.Finished() {
 		return
 	}
 
 	for _, response := range calls {
-		if !response.NeedsVerdict(job) {
-			continue
-		}
-
-		response.Verdict = &outbox.Verdict{Generation: job.Generation}
-		if s.answerIn(&response.Result) != job.Spec.Expect.Text {
-			response.Verdict.Unmet = "its result lacks the expected text"
+		if response.NeedsVerdict(job) {
+			response.Verdict = s.judge(job, response)
 		}
 	}
 }
 
-// answerIn returns the answer in a response that reports success.
-func (s *sim) answerIn(response *wire.Result) string {
+func (s *sim) judge(job *v1alpha1.Delegation, response *outbox.CallResult) *outbox.Verdict {
+	verdict := &outbox.Verdict{Generation: job.Generation, LatestReply: wire.Proceeds}
+
+	var answer string
 	if response.Task == nil {
-		return *response.DirectMessage
+		answer = *response.DirectMessage
+	} else {
+		task := s.task(response.Task.ID)
+		answer = task.answer
+		verdict.LatestReply = task.latestReplyIn(response.Task.History)
 	}
-	return s.task(response.Task.ID).answer
+
+	verdict.Tools = []v1alpha1.ToolStatus{{Name: toolPay, Failed: 1}}
+	if answer == answerPaid {
+		verdict.Tools = []v1alpha1.ToolStatus{{Name: toolPay, Succeeded: 1}}
+	}
+
+	if job.Spec.Expect != nil && response.ReportsSuccess() && answer != expectedAnswer(job) {
+		verdict.Unmet = "it lacks the evidence"
+	}
+	return verdict
 }
 
+// expectedAnswer returns the answer of a task that has the evidence which a job expects.
+func expectedAnswer(job *v1alpha1.Delegation) string {
+	if expectsTool(job) {
+		return answerPaid
+	}
+	return job.Spec.Expect.Text
+}
+
+// latestReplyIn returns the intent of the latest reply in a history of the task, or "" if that history is empty.
+func (t *fakeTask) latestReplyIn(history []string) wire.Intent {
+	if len(history) == 0 {
+		return ""
+	}
+
+	latestID := history[len(history)-1]
+	if slices.ContainsFunc(t.replies, func(reply acceptedReply) bool { return reply.messageID == latestID && reply.rejects }) {
+		return wire.Rejects
+	}
+	return wire.Proceeds
+}
+
+// isRejected reports whether the latest reply that the task has accepted is a rejection.
+func (t *fakeTask) isRejected() bool {
+	return t.latestReplyIn(t.history) == wire.Rejects
+}
+
+// hasFailedAfterWork reports whether the task has failed after a tool that a job expects.
+func (t *fakeTask) hasFailedAfterWork(job *v1alpha1.Delegation) bool {
+	state := t.current().state
+	hasFailed := state == v1alpha1.TaskStateFailed || state == v1alpha1.TaskStateRejected
+	return hasFailed && t.answer == answerPaid && expectsTool(job)
+}
+
+// hasUnmetExpectation reports whether a job has failed although the agent has reported success.
 func hasUnmetExpectation(d *v1alpha1.Delegation) bool {
-	return d.Status.Reason() == v1alpha1.ReasonExpectationNotMet
+	reason := d.Status.Reason()
+	return reason == v1alpha1.ReasonExpectationNotMet || reason == v1alpha1.ReasonApprovalRejected
+}
+
+// canBeOverruled reports whether a job has failed in a way that a user can resolve as Done.
+func canBeOverruled(d *v1alpha1.Delegation) bool {
+	return hasUnmetExpectation(d) || d.Status.Reason() == v1alpha1.ReasonFailedAfterWork
 }
 
 func isResolvedAsDone(d *v1alpha1.Delegation) bool {
 	return d.Spec.Resolution != nil && d.Spec.Resolution.Action == v1alpha1.ResolutionDone
 }
 
+// hasJournaledDone reports whether the journal records that a user has marked a job as done, or the deleted job that it continues.
+func hasJournaledDone(d *v1alpha1.Delegation) bool {
+	resolution := record.Read(d).Resolution
+	return resolution != nil && resolution.Action == v1alpha1.ResolutionDone
+}
+
 // isOverrule reports whether a write completes a failed job, because a user has overruled its expectation.
 func isOverrule(old, next *v1alpha1.Delegation) bool {
-	return hasUnmetExpectation(old) && isResolvedAsDone(old) && next.Status.Phase == v1alpha1.PhaseCompleted
+	return canBeOverruled(old) && isResolvedAsDone(old) && next.Status.Phase == v1alpha1.PhaseCompleted
 }
 
 // checkEvidence is P17. It runs when a status is written, and when an outcome is written to the journal.
@@ -120,34 +197,36 @@ func (s *sim) checkEvidence(old, next *v1alpha1.Delegation) {
 	}
 
 	if !s.hasEvidence(next) && !isResolvedAsDone(next) && !takesRecordedCompletion(old, next) {
-		s.violate(promiseEvidence, "%s completes without the answer %q; it is %s", next.Name, next.Spec.Expect.Text, formatStatus(next))
+		s.violate(promiseEvidence, "%s completes without %s; it is %s", next.Name, formatExpectation(next.Spec.Expect), formatStatus(next))
 	}
 }
 
-// hasEvidence reports whether a job's task, or a direct response to its message, has the answer that it expects.
+// hasEvidence reports whether a job's task, that of its receipt, or a direct response to its message has what the job expects.
 func (s *sim) hasEvidence(d *v1alpha1.Delegation) bool {
-	want := d.Spec.Expect.Text
-	if task := s.taskOf(d); task != nil && task.answer == want {
-		return task.current().state == v1alpha1.TaskStateCompleted
+	want := expectedAnswer(d)
+
+	task := s.task(cmp.Or(d.Status.TaskID, record.Read(d).Predecessor().Task))
+	if task != nil && task.answer == want {
+		isVoid := expectsTool(d) && task.isRejected()
+		return task.current().state == v1alpha1.TaskStateCompleted && !isVoid
 	}
 
 	return slices.ContainsFunc(s.acceptancesFor(d), func(acceptance *acceptedMessage) bool { return acceptance.directAnswer == want })
 }
 
-// takesRecordedCompletion reports whether a job without a task completes as its receipt or its journal says. The outcome in a journal was
-// checked when it was written.
+// takesRecordedCompletion reports whether a job completes by a user's decision in its journal or its receipt, or without a task by the
+// outcome in its journal. That outcome was checked when it was written.
 func takesRecordedCompletion(old, next *v1alpha1.Delegation) bool {
-	rec := record.Read(old)
-	isInJournal := rec.End != nil && rec.End.Phase == v1alpha1.PhaseCompleted
-	isInReceipt := rec.Predecessor().Phase == v1alpha1.PhaseCompleted
-	return next.Status.TaskID == "" && (isInJournal || isInReceipt)
+	end := record.Read(old).End
+	isInJournal := end != nil && end.Phase == v1alpha1.PhaseCompleted
+	return hasJournaledDone(old) || (isInJournal && next.Status.TaskID == "")
 }
 
 // checkOverruleKept runs when a status is written. A user's decision that is in the journal outlasts a restore.
 func (s *sim) checkOverruleKept(old, next *v1alpha1.Delegation) {
 	journaled := record.Read(old).Resolution
 	wasOverruled := journaled != nil && journaled.Action == v1alpha1.ResolutionDone && journaled.TaskID == next.Status.TaskID
-	failsNow := !hasUnmetExpectation(old) && hasUnmetExpectation(next)
+	failsNow := !canBeOverruled(old) && canBeOverruled(next)
 
 	if wasOverruled && failsNow && next.Spec.RetryRequest == nil {
 		s.violate(promiseForward, "%s fails its expectation again, after a user has overruled it", next.Name)
@@ -156,21 +235,39 @@ func (s *sim) checkOverruleKept(old, next *v1alpha1.Delegation) {
 
 // checkRetryAfterSuccess is P18. It runs when a retry is written to the journal. If the agent has reported success, that takes force.
 func (s *sim) checkRetryAfterSuccess(d *v1alpha1.Delegation) {
-	if d.Status.State != v1alpha1.TaskStateCompleted && !hasUnmetExpectation(d) {
-		return
-	}
-
-	task := s.taskOf(d)
-	followsEarlierRetry := !d.Status.Phase.Finished() && task != nil && s.retryAfter(task) != nil
-	isForced := d.Status.Phase.Finished() && d.Spec.RetryRequest != nil && d.Spec.RetryRequest.Force
-	if !followsEarlierRetry && !isForced {
+	reportsSuccess := d.Status.State == v1alpha1.TaskStateCompleted || hasUnmetExpectation(d)
+	if reportsSuccess && !s.isRetryForcedOrFound(d) {
 		s.violate(promiseNoRerun, "%s is retried without force; it is %s", d.Name, formatStatus(d))
 	}
 }
 
+// checkRetryAfterWork is P19. It runs when a retry is written to the journal. An edit of spec.expect doesn't affect a finished job, so
+// for that one the reason counts.
+func (s *sim) checkRetryAfterWork(d *v1alpha1.Delegation) {
+	repeatsWork := d.Status.Reason() == v1alpha1.ReasonFailedAfterWork
+	if task := s.taskOf(d); task != nil && !d.Status.Phase.Finished() {
+		repeatsWork = task.hasFailedAfterWork(d) && d.Spec.OnUnknown != v1alpha1.UnknownResend
+	}
+
+	if repeatsWork && !s.isRetryForcedOrFound(d) {
+		s.violate(promiseWorkOnce, "%s is retried without force after its tool has succeeded; it is %s", d.Name, formatStatus(d))
+	}
+}
+
+// isRetryForcedOrFound reports whether a user has forced the retry that begins, or the agent has it from before a restore.
+func (s *sim) isRetryForcedOrFound(d *v1alpha1.Delegation) bool {
+	if d.Status.Phase.Finished() {
+		return d.Spec.RetryRequest != nil && d.Spec.RetryRequest.Force
+	}
+
+	task := s.taskOf(d)
+	return task != nil && s.retryAfter(task) != nil
+}
+
 // checkAttemptAfterSuccess is P18 too. It runs when an attempt is written to the journal.
 func (s *sim) checkAttemptAfterSuccess(attempt *sendAttempt, d *v1alpha1.Delegation) {
-	if d.Status.Delivery.LastError.Code == wire.CodeExpectationNotMet || hasUnmetExpectation(d) {
+	code := d.Status.Delivery.LastError.Code
+	if code == wire.CodeExpectationNotMet || code == wire.CodeApprovalRejected || hasUnmetExpectation(d) {
 		s.violate(promiseNoRerun, "attempt %d of %s begins; it is %s", attempt.Number, d.Name, formatStatus(d))
 	}
 }

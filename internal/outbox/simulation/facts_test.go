@@ -63,6 +63,8 @@ type groundTruth struct {
 
 	// readQuestion is set for a reply.
 	readQuestion questionAsRead
+	// rejects is true if the reply is a rejection.
+	rejects bool
 	// createdSuspended is true if a user has created the reply suspended, and resumes it when another reply is created.
 	createdSuspended bool
 }

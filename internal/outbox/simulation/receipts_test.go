@@ -157,7 +157,7 @@ func (s *sim) inherit(id int, predecessor *groundTruth) {
 }
 
 // checkRecordedOutcome runs when the journal gets an end. If the job hasn't bound the task that its receipt names, the agent must lack
-// that task, and the job may complete only if the task has.
+// that task, and the job may complete only if the task has, or if a user has marked the deleted job as done.
 func (s *sim) checkRecordedOutcome(d *v1alpha1.Delegation) {
 	inheritedTaskID := record.Read(d).Predecessor().Task
 	if inheritedTaskID == "" || d.Status.TaskID != "" || d.Spec.Resolution != nil {
@@ -168,7 +168,9 @@ func (s *sim) checkRecordedOutcome(d *v1alpha1.Delegation) {
 	if !task.gone {
 		s.violate(promiseFound, "%s ends as %s, and the agent shows task %s of its receipt", d.Name, d.Status.Reason(), task.id)
 	}
-	if d.Status.Phase == v1alpha1.PhaseCompleted && task.current().state != v1alpha1.TaskStateCompleted {
+
+	claimsSuccess := d.Status.Phase == v1alpha1.PhaseCompleted && !hasJournaledDone(d)
+	if claimsSuccess && task.current().state != v1alpha1.TaskStateCompleted {
 		s.violate(promiseOwnResult, "%s completes, and task %s of its receipt is %s", d.Name, task.id, task.current().state)
 	}
 }

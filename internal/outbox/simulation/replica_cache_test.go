@@ -178,7 +178,7 @@ func (r *fakeReplica) claimingReply(job *v1alpha1.Delegation, get func(name stri
 // body returns the message as it would be sent now. Its second part, if it has one, comes from a ConfigMap.
 func (s *sim) body(id int, envelope record.Envelope) outbox.Body {
 	parts := s.server.objects[id].lastKnown().Spec.Message.Parts
-	body := outbox.Body{Content: wire.Content{Message: *parts[0].Text}}
+	body := outbox.Body{Content: wire.Content{Message: *parts[0].Text}, Rejection: s.facts[id].rejects}
 
 	if len(parts) > 1 {
 		version := s.facts[id].inputVersion

@@ -170,6 +170,36 @@ var removedRules = []struct {
 	},
 	{
 		removal: defects.Defect{
+			Name:      "a failure after the work is retried only if the job may run twice",
+			File:      "../task_retry.go",
+			Function:  "hasRetryableFailure",
+			Statement: "return draft.State == v1alpha1.TaskStateFailed",
+		},
+		firstSeed:  1,
+		wantBroken: promiseWorkOnce,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a failed task's tools are weighed",
+			File:      "../task_evidence.go",
+			Function:  "checkWorkBeforeFailure",
+			Statement: "return v1alpha1.DeliveryError{}",
+		},
+		firstSeed:  1,
+		wantBroken: promiseWorkOnce,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a tool's name is no evidence after a rejection",
+			File:      "../task_evidence.go",
+			Function:  "checkNamesAfter",
+			Statement: "return \"\"",
+		},
+		firstSeed:  1,
+		wantBroken: promiseEvidence,
+	},
+	{
+		removal: defects.Defect{
 			Name:      "a question has a position",
 			File:      "../task_question.go",
 			Function:  "numberQuestion",

@@ -291,7 +291,14 @@ func isValidUpdate(old, next *v1alpha1.Delegation) bool {
 
 	revokesCancel := old.Spec.Cancel && !next.Spec.Cancel
 	addsFinalizerTooLate := old.DeletionTimestamp != nil && len(next.Finalizers) > len(old.Finalizers)
-	return !revokesCancel && !addsFinalizerTooLate
+	return !revokesCancel && !addsFinalizerTooLate && !expectsTooLate(old, next)
+}
+
+// expectsTooLate reports whether an update changes the expectation of a job that has completed without a user's decision.
+func expectsTooLate(old, next *v1alpha1.Delegation) bool {
+	resolution := old.Status.Delivery.Resolution
+	isMarkedDone := resolution != nil && resolution.Action == v1alpha1.ResolutionDone
+	return old.Status.Phase == v1alpha1.PhaseCompleted && !isMarkedDone && !reflect.DeepEqual(old.Spec.Expect, next.Spec.Expect)
 }
 
 // specChanged compares the fields of a spec that may change.

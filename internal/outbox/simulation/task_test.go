@@ -35,7 +35,7 @@ type fakeTask struct {
 	// writtenOff is true if a job that may run twice has replaced the task with a retry.
 	writtenOff bool
 
-	// answer is its result, if it completes.
+	// answer is its result, if it completes. It also tells whether its tool has succeeded.
 	answer string
 
 	// states are those that it has had, and script those that are still to come.
@@ -74,6 +74,7 @@ type taskStatus struct {
 type acceptedReply struct {
 	questionNumber int
 	messageID      string
+	rejects        bool
 }
 
 // startTask creates a task for a message.
@@ -204,7 +205,11 @@ func (t *fakeTask) receiveReply(message wireMessage) {
 	wasAsking := t.isAsking()
 
 	t.addToHistory(message)
-	t.replies = append(t.replies, acceptedReply{questionNumber: t.questionNumber, messageID: message.id})
+	t.replies = append(t.replies, acceptedReply{
+		questionNumber: t.questionNumber,
+		messageID:      message.id,
+		rejects:        s.facts[message.sentBy.id].rejects,
+	})
 
 	hasNextState := len(t.script) > 0 && t.script[0] != taskVanishes
 	switch {

@@ -151,7 +151,7 @@ func formatSpec(spec *v1alpha1.DelegationSpec) string {
 		text += fmt.Sprintf(" retry=%d/%s", spec.Retry.Limit, spec.Retry.Backoff.Duration)
 	}
 	if spec.Expect != nil {
-		text += " expect=" + spec.Expect.Text
+		text += " expect=" + formatExpectation(spec.Expect)
 	}
 	if len(spec.Refines) > 0 {
 		text += fmt.Sprintf(" refines=%v", spec.Refines)
@@ -163,4 +163,11 @@ func formatSpec(spec *v1alpha1.DelegationSpec) string {
 		text += fmt.Sprintf(" notAfter=%.0fs", spec.NotAfter.Sub(startOfTime).Seconds())
 	}
 	return text
+}
+
+func formatExpectation(expected *v1alpha1.Expectation) string {
+	if len(expected.Tools) > 0 {
+		return "tool:" + expected.Tools[0].Name
+	}
+	return "text:" + expected.Text
 }

@@ -87,7 +87,7 @@ func (s *sim) reactToFailure(id int, job *v1alpha1.Delegation) {
 		}
 	}
 
-	if hasUnmetExpectation(job) {
+	if canBeOverruled(job) {
 		s.planOverrule(id)
 	}
 
@@ -128,6 +128,7 @@ func (s *sim) submitReply(jobName string, read questionAsRead) {
 		d.Spec.Suspend = suspended
 	})
 	s.facts[id].readQuestion = read
+	s.facts[id].rejects = s.expectationDice.chance(30)
 	s.facts[id].createdSuspended = suspended
 }
 
