@@ -46,6 +46,7 @@
 //	recovery_test.go      scenarios in which little shows what became of a message
 //	forms_test.go         scenarios in which a manifest answers a form in words, and their oracle
 //	verdicts_test.go      scenarios in which a job expects evidence, or its results are confidential
+//	tools_test.go         scenarios in which a task fails after its work, or a reply rejects its tool
 //	restore_test.go       the restores and the rebuild of those scenarios
 //	random_test.go        schedules that the seed invents
 //	habits_test.go        what the teams do in those schedules

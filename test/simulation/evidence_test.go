@@ -7,6 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
@@ -21,11 +24,13 @@ type evidence string
 const (
 	noEvidence   evidence = ""
 	toolEvidence evidence = "tool"
+	nameEvidence evidence = "name"
 	dataEvidence evidence = "data"
 	textEvidence evidence = "text"
 )
 
-// account is confidential. It is in the arguments of the tool "pay", in its result, and in the answer.
+// account is confidential. It is in the arguments of the tool "pay", in its result, in the answer, and in the name of a tool
+// that the model invents.
 const account = "DE89370400440532013000"
 
 // expectation returns the spec.expect that only a task meets which has paid. It is nil for noEvidence.
@@ -35,6 +40,8 @@ func (e evidence) expectation() *v1alpha1.Expectation {
 	switch e {
 	case toolEvidence:
 		return &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: "pay", Response: &paid}}}
+	case nameEvidence:
+		return &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: "pay"}}}
 	case dataEvidence:
 		return &v1alpha1.Expectation{Data: &paid}
 	case textEvidence:
@@ -44,38 +51,97 @@ func (e evidence) expectation() *v1alpha1.Expectation {
 	}
 }
 
+// reportsToolsIn reports whether the history of a task shows its tools in a state.
+func (t *task) reportsToolsIn(state v1alpha1.TaskState) bool {
+	return t.Evidence != noEvidence && (state == completed || (state == failed && t.FailsAfterWork))
+}
+
+// isRejected reports whether the latest reply to a task has rejected the payment.
+func (t *task) isRejected() bool {
+	return len(t.replies) > 0 && t.replies[len(t.replies)-1].formResponse.Get("response.confirmed").Raw == "false"
+}
+
+func (t *task) hasPaidAt(at time.Time) bool {
+	return t.reportsToolsIn(t.stepAt(at).state) && !t.pretends && !t.isRejected()
+}
+
+// hasToolError reports whether the tool "pay" returns an error. It has to if it declines for a job that expects only its name.
+func (t *task) hasToolError() bool {
+	if t.isRejected() {
+		return !t.ToolAsksItself
+	}
+	return t.pretends && t.Evidence == nameEvidence
+}
+
+// hasToolSuccessAt reports whether a task shows a result of the tool "pay" that is no error.
+func (t *task) hasToolSuccessAt(at time.Time) bool {
+	return t.reportsToolsIn(t.stepAt(at).state) && !t.hasToolError()
+}
+
 // payment returns what the tool "pay" has returned to a task.
 func (t *task) payment() map[string]any {
-	if t.pretends {
+	switch {
+	case t.hasToolError():
+		return map[string]any{"account": account, "error": "declined"}
+	case t.pretends || t.isRejected():
 		return map[string]any{"account": account, "state": "declined"}
+	default:
+		return map[string]any{"account": account, "state": "paid"}
 	}
-	return map[string]any{"account": account, "state": "paid"}
 }
 
 // toolCall returns the message with which ADK reports that a task calls the tool "pay".
 func (t *task) toolCall() json.RawMessage {
-	return t.toolMessage("function_call", map[string]any{"name": "pay", "args": map[string]any{"account": account}})
+	return t.toolMessage("function_call", map[string]any{"id": "call-2", "name": "pay", "args": map[string]any{"account": account}})
 }
 
 // toolResult returns the message with which ADK reports the result of that call.
 func (t *task) toolResult() json.RawMessage {
-	return t.toolMessage("function_response", map[string]any{"name": "pay", "response": t.payment()})
+	return t.toolMessage("function_response", map[string]any{"id": "call-2", "name": "pay", "response": t.payment()})
+}
+
+// inventedToolResult returns the message that reports an earlier call of a tool which doesn't exist.
+func (t *task) inventedToolResult() json.RawMessage {
+	response := map[string]any{"error": "no such tool"}
+	return t.toolMessage("function_response", map[string]any{"id": "call-1", "name": "check_" + account, "response": response})
 }
 
 func (t *task) toolMessage(kind string, data map[string]any) json.RawMessage {
 	return mustGet(json.Marshal(map[string]any{
-		"messageId": fmt.Sprintf("%s of %s", kind, t.id),
+		"messageId": fmt.Sprintf("%s %s of %s", kind, data["id"], t.id),
 		"role":      "ROLE_AGENT",
 		"parts":     []any{map[string]any{"metadata": map[string]any{"adk_type": kind}, "data": data}},
 	}))
 }
 
-func hasUnmetExpectation(d *v1alpha1.Delegation) bool {
-	return d.Status.Reason() == v1alpha1.ReasonExpectationNotMet
+func expectsTool(d *v1alpha1.Delegation) bool {
+	return d.Spec.Expect != nil && len(d.Spec.Expect.Tools) > 0
 }
 
+// hasUnmetExpectation reports whether a job has failed although the agent has reported success.
+func hasUnmetExpectation(d *v1alpha1.Delegation) bool {
+	return d.Status.Reason() == v1alpha1.ReasonExpectationNotMet || isApprovalRejected(d)
+}
+
+func isApprovalRejected(d *v1alpha1.Delegation) bool {
+	return d.Status.Reason() == v1alpha1.ReasonApprovalRejected
+}
+
+func hasFailedAfterWork(d *v1alpha1.Delegation) bool {
+	return d.Status.Reason() == v1alpha1.ReasonFailedAfterWork
+}
+
+// canBeOverruled reports whether a job has failed in a way that a user can resolve as Done.
+func canBeOverruled(d *v1alpha1.Delegation) bool {
+	return hasUnmetExpectation(d) || hasFailedAfterWork(d)
+}
+
+// isResolvedAsDone reports whether a user has marked a job as done, or the deleted job that it continues.
 func isResolvedAsDone(d *v1alpha1.Delegation) bool {
-	return d.Spec.Resolution != nil && d.Spec.Resolution.Action == v1alpha1.ResolutionDone
+	if resolution := d.Spec.Resolution; resolution != nil {
+		return resolution.Action == v1alpha1.ResolutionDone
+	}
+	return journalField(d, "resolution.action").Str == string(v1alpha1.ResolutionDone)
 }
 
 // checkVerdict compares a job that has just ended with the work that its task has done.
@@ -90,16 +156,39 @@ func (h *history) checkVerdict(j *job, old *v1alpha1.Delegation, v *version) {
 	if t == nil {
 		t = h.findWork(j, v.at)
 	}
-	hasPaid := t != nil && t.stepAt(v.at).state == completed && !t.pretends
-	recordedPhase := journalField(d, "predecessor.phase").Str
-	isRecordedOutcome := d.Status.TaskID == "" && recordedPhase == string(d.Status.Phase)
+	hasEvidence := t != nil && t.stepAt(v.at).state == completed && t.hasPaidAt(v.at)
 
-	switch {
-	case isRecordedOutcome:
-	case d.Status.Phase == v1alpha1.PhaseCompleted && !hasPaid && !isResolvedAsDone(d):
+	if d.Status.Phase == v1alpha1.PhaseCompleted && !hasEvidence && !isResolvedAsDone(d) {
 		h.violate(promiseEvidence, "%s completes at %s without its evidence", j, h.when(v.at))
-	case hasUnmetExpectation(d) && hasPaid && !h.mayMissEvidence(j, t, v):
-		h.violate(promiseTruth, "task %s has paid, and %s says at %s: %s", t.id, j, h.when(v.at), d.Status.Message())
+	}
+
+	isRecordedOutcome := d.Status.TaskID == "" && journalField(d, "predecessor.phase").Exists()
+	if t != nil && !isRecordedOutcome && !h.mayMissEvidence(j, t, v) {
+		h.checkReasonOfFailure(j, t, v)
+	}
+}
+
+// checkReasonOfFailure checks that a job which has read the end of its task gives the reason that the task's work calls for.
+func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
+	d := v.delegation
+	ranExpectedTool := expectsTool(d) && t.hasToolSuccessAt(v.at)
+
+	var isTrue bool
+	switch d.Status.Reason() {
+	case v1alpha1.ReasonExpectationNotMet:
+		isTrue = !t.hasPaidAt(v.at)
+	case v1alpha1.ReasonApprovalRejected:
+		isTrue = t.isRejected() && !ranExpectedTool
+	case v1alpha1.ReasonFailedAfterWork:
+		isTrue = ranExpectedTool
+	case v1alpha1.ReasonFailed:
+		isTrue = !ranExpectedTool
+	default:
+		return
+	}
+
+	if !isTrue {
+		h.violate(promiseTruth, "the tool of task %s returns %v, and %s says at %s: %s", t.id, t.payment(), j, h.when(v.at), d.Status.Message())
 	}
 }
 
@@ -130,4 +219,38 @@ func (h *history) checkNoRerun(j *job, old *v1alpha1.Delegation, v *version) {
 // hasTaskFor reports whether an agent had a task for a messageId when a version was written.
 func (h *history) hasTaskFor(messageID string, v *version) bool {
 	return slices.ContainsFunc(h.tasks, func(t *task) bool { return t.messageID == messageID && t.began().Before(v.at) })
+}
+
+// checkWorkIsNotRepeated checks that a task which retries one whose expected tool has succeeded has a user's consent. It compares
+// the agent's ledger, because a restore or a receipt may have taken the earlier task out of the status.
+func (h *history) checkWorkIsNotRepeated(t *task, earlier []*task) {
+	for _, previous := range earlier {
+		isRetried := previous.agent == t.agent && nextRetryID(previous.messageID) == t.messageID
+		if !isRetried || previous.isRepeated || !previous.hasToolSuccessAt(t.began()) {
+			continue
+		}
+
+		sender := h.senderOf(t)
+		if d := sender.last(); expectsTool(d) && !mayRunTwice(d) && !h.wasForced(previous.messageID, t.began()) {
+			h.violate(promiseWorkOnce, "%s starts task %s at %s, although %s has paid", sender, t.id, h.when(t.began()), previous.id)
+		}
+	}
+}
+
+// nextRetryID returns the messageId of the retry that follows a message.
+func nextRetryID(messageID string) string {
+	base, suffix, _ := strings.Cut(messageID, "-retry-")
+	number, _ := strconv.Atoi(suffix) // 0 for the first message
+	return fmt.Sprintf("%s-retry-%d", base, number+1)
+}
+
+// wasForced reports whether a user has forced the retry of a message before a time.
+func (h *history) wasForced(messageID string, before time.Time) bool {
+	return slices.ContainsFunc(h.jobs, func(j *job) bool {
+		forced := j.findFirst(func(d *v1alpha1.Delegation) bool {
+			request := d.Spec.RetryRequest
+			return request != nil && request.Force && request.MessageID == messageID
+		})
+		return forced != nil && forced.at.Before(before)
+	})
 }

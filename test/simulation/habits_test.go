@@ -62,8 +62,14 @@ func (t team) inventScript(name string) script {
 	}
 
 	if d := t.w.newDice("evidence", s.Name); d.chance(40) {
-		s.Evidence = pick(d, toolEvidence, dataEvidence, textEvidence)
+		s.Evidence = pick(d, toolEvidence, nameEvidence, nameEvidence, dataEvidence, textEvidence)
 		s.Pretenses = pick(d, 0, 1)
+		s.ToolAsksItself = d.chance(40)
+
+		if d.chance(30) {
+			s.Failures = 1
+			s.FailsAfterWork = true
+		}
 	}
 	return s
 }

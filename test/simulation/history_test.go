@@ -36,6 +36,7 @@ const (
 	promiseStop     promise = "P12, nothing begins that a user has stopped"
 	promiseEvidence promise = "P17, a job completes only with its evidence, a user's decision or a receipt's outcome"
 	promiseNoRerun  promise = "P18, an unmet expectation causes no send"
+	promiseWorkOnce promise = "P19, no automatic retry follows an expected tool that has succeeded"
 	promiseForm     promise = "a form gets the decision that a reply names, and never bare words"
 	promiseDone     promise = "work that was done never looks undone"
 	promiseThrough  promise = "a message or a cancellation reaches a healthy agent, or the job that blocks it is Stalled"

@@ -91,10 +91,15 @@ func (w *world) help(key objectKey, helped map[string]time.Time) {
 	w.run("%s", command)
 }
 
-// listUnfinished includes the jobs that have failed their expectation, since a user decides what becomes of them.
+// listUnfinished includes the failed jobs whose work may be done, since a user decides what becomes of them.
 func (w *world) listUnfinished() []*version {
 	all, _ := w.api.list(objectKey{resource: delegations}, "")
-	return slices.DeleteFunc(all, func(v *version) bool { return hasEnded(v.delegation) && !hasUnmetExpectation(v.delegation) })
+	return slices.DeleteFunc(all, func(v *version) bool { return hasEnded(v.delegation) && !needsDecision(v.delegation) })
+}
+
+// needsDecision reports whether a user has to find out if a failed job has done its work. A rejection is a decision already.
+func needsDecision(d *v1alpha1.Delegation) bool {
+	return canBeOverruled(d) && !isApprovalRejected(d)
 }
 
 func (w *world) listRunningSchedules() []*version {
@@ -184,8 +189,8 @@ func expandChoices(command string) []string {
 // chooseCommand returns the first suggested command that a careful user would run, or empty if there is none. Such a
 // user asks the agent's owner before resolving a message, and gives up if a resolution or a retry hasn't helped.
 func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
-	if hasUnmetExpectation(d) {
-		return w.chooseAfterUnmetExpectation(d, isRepeated)
+	if needsDecision(d) {
+		return w.chooseDecision(d, isRepeated)
 	}
 
 	facts := w.askAgentOwner(d)
@@ -202,8 +207,8 @@ func (w *world) chooseCommand(d *v1alpha1.Delegation, isRepeated bool) string {
 	return ""
 }
 
-// chooseAfterUnmetExpectation returns one of the two ways on: the user runs the job again, or does its work by hand.
-func (w *world) chooseAfterUnmetExpectation(d *v1alpha1.Delegation, isRepeated bool) string {
+// chooseDecision returns one of the two ways on: the user runs the job again, or marks it as done.
+func (w *world) chooseDecision(d *v1alpha1.Delegation, isRepeated bool) string {
 	if isRepeated || w.newDice("unmet", d.Namespace, d.Name).chance(50) {
 		return state.Prompt{}.Command("resolve", d) + " --done"
 	}

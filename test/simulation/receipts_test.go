@@ -274,10 +274,10 @@ func (w *world) failReceipts(err error) {
 }
 
 // checkRecordedOutcome checks that a job which has ended from a receipt, without a task, claims no work that the agent
-// hasn't done.
+// hasn't done, unless a user has found it done.
 func (h *history) checkRecordedOutcome(j *job) {
 	status := &j.last().Status
-	if status.Phase != v1alpha1.PhaseCompleted {
+	if status.Phase != v1alpha1.PhaseCompleted || isResolvedAsDone(j.last()) {
 		return
 	}
 

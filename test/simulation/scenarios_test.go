@@ -68,6 +68,7 @@ func shortScenarios() map[string]func(*world) {
 		rollbackScenarios,
 		sendScenarios,
 		summaryScenarios,
+		toolScenarios(),
 		verdictScenarios(),
 	)
 }

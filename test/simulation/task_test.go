@@ -32,10 +32,14 @@ type script struct {
 	Questions int           `json:"questions,omitempty"`
 	// Failures is how many of the job's first tasks fail.
 	Failures int `json:"failures,omitempty"`
+	// FailsAfterWork makes those tasks pay and produce their result before they fail.
+	FailsAfterWork bool `json:"failsAfterWork,omitempty"`
 	// Evidence makes the task call the tool "pay", and the job expect one kind of evidence of that.
 	Evidence evidence `json:"evidence,omitempty"`
 	// Pretenses is how many tasks after the failures complete although that tool has declined.
 	Pretenses int `json:"pretenses,omitempty"`
+	// ToolAsksItself makes that tool report a rejection like any other result, and not as an error.
+	ToolAsksItself bool `json:"toolAsksItself,omitempty"`
 	// HasLargeResult makes the result too large for the status, so that it needs a store.
 	HasLargeResult bool `json:"large,omitempty"`
 	// Hangs makes the gateway forward the first message of the job, and then keep the connection open without a response.
@@ -171,6 +175,8 @@ func (t *task) encode() map[string]any {
 		status["message"] = t.toolCall()
 	case current.state == completed && !t.agent.hidesResults:
 		encoded["artifacts"] = t.artifacts()
+	case current.state == failed && t.FailsAfterWork:
+		encoded["artifacts"] = t.artifacts()
 	}
 
 	return encoded
@@ -178,10 +184,10 @@ func (t *task) encode() map[string]any {
 
 // historyIn returns the messages of the task in a state.
 func (t *task) historyIn(state v1alpha1.TaskState) []json.RawMessage {
-	if state != completed || t.Evidence == noEvidence {
+	if !t.reportsToolsIn(state) {
 		return t.history
 	}
-	return slices.Concat(t.history, []json.RawMessage{t.toolCall(), t.toolResult()})
+	return slices.Concat(t.history, []json.RawMessage{t.inventedToolResult(), t.toolCall(), t.toolResult()})
 }
 
 func (t *task) artifacts() []any {

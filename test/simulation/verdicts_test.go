@@ -197,13 +197,45 @@ var expectationScenarios = map[string]func(*world){
 		w.expectNeverFailedSinceRestore("pay")
 		a.expectTasks("pay", completed)
 	},
-	"receipt's completion needs no evidence if the task is gone": func(w *world) {
+	"receipt keeps a user's decision if the agent still has the task": func(w *world) {
+		a := payingAt(ordinary)(w, pretendedPayment)
+		w.overrulePayment()
+		w.deleteAndWait(books, "pay")
+
+		a.submitExpecting(pretendedPayment)
+
+		w.expectEnd(books, "pay", time.Minute, v1alpha1.PhaseCompleted)
+		a.expectArrivals(1)
+	},
+	"receipt keeps a user's decision for any expectation if the task is gone": func(w *world) {
 		a := payingAt(ordinary)(w, pretendedPayment)
 		w.overrulePayment()
 		a.forgetTasks()
 		w.deleteAndWait(books, "pay")
 
-		a.submitExpecting(pretendedPayment)
+		a.submitExpecting(pretendedPayment, withExpectation(textEvidence.expectation()))
+
+		w.expectEnd(books, "pay", time.Minute, v1alpha1.PhaseCompleted)
+		a.expectArrivals(1)
+	},
+	"receipt's completion doesn't meet another expectation if the task is gone": func(w *world) {
+		a := payingAt(ordinary)(w, honestPayment)
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.forgetTasks()
+		w.deleteAndWait(books, "pay")
+
+		a.submitExpecting(honestPayment, withExpectation(&v1alpha1.Expectation{Text: "refunded"}))
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
+		a.expectArrivals(1)
+	},
+	"receipt's completion holds for a job without an expectation if the task is gone": func(w *world) {
+		a := payingAt(ordinary)(w, honestPayment)
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.forgetTasks()
+		w.deleteAndWait(books, "pay")
+
+		a.submitExpecting(honestPayment, withExpectation(nil))
 
 		w.expectEnd(books, "pay", time.Minute, v1alpha1.PhaseCompleted)
 		a.expectArrivals(1)
@@ -256,13 +288,15 @@ func overruleOutlasts(disaster func(*world), kind traits) func(*world) {
 	}
 }
 
-// confidentialityScenarios look for the account, which is in a tool's arguments, its result and the answer.
+// confidentialityScenarios look for the account, which is in a tool's arguments, its result, the answer and the name of
+// an invented tool.
 func confidentialityScenarios() map[string]func(*world) {
 	scenarios := map[string]func(*world){
 		"agent's words are in the cluster with the default store": func(w *world) {
 			w.payWithStore(v1alpha1.OutputConfigMap)
 
 			w.expect(len(w.findInCluster(account)) > 0, "no object has the account; want it in the results")
+			w.expectTools("honest-name", paidOnce, v1alpha1.ToolStatus{Name: "check_" + account, Failed: 1})
 		},
 	}
 
@@ -274,6 +308,7 @@ func confidentialityScenarios() map[string]func(*world) {
 
 			const reason = string(v1alpha1.ReasonExpectationNotMet)
 			w.expect(len(w.findEvents(reason)) > 0 && len(log.find(reason)) > 0, "%s isn't in both an Event and the log", reason)
+			w.expectTools("honest-name", paidOnce)
 			leaks := slices.Concat(w.findInCluster(account), w.findEvents(account), log.find(account))
 			w.expect(len(leaks) == 0, "the account is in %q; want it nowhere", leaks)
 		}
@@ -282,12 +317,12 @@ func confidentialityScenarios() map[string]func(*world) {
 }
 
 // payWithStore runs a job that meets its expectation, and one that doesn't, for each kind of evidence. It overrules one of those,
-// and retries another.
+// and retries another. A last job fails after its work.
 func (w *world) payWithStore(store v1alpha1.OutputStore) {
 	a := w.setUp(traits{})
 	inStore := func(s *v1alpha1.DelegationSpec) { s.Output.Store = store }
 
-	for _, kind := range []evidence{toolEvidence, dataEvidence, textEvidence} {
+	for _, kind := range []evidence{toolEvidence, nameEvidence, dataEvidence, textEvidence} {
 		honest := script{Name: "honest-" + string(kind), Work: 10 * time.Second, Evidence: kind}
 		a.submit(books, honest, inStore)
 		w.mustAwait(books, honest.Name, v1alpha1.ReasonCompleted)
@@ -301,6 +336,9 @@ func (w *world) payWithStore(store v1alpha1.OutputStore) {
 	w.mustAwait(books, "pretended-data", v1alpha1.ReasonCompleted)
 	w.run("kubectl delegation retry -n books pretended-tool --force")
 	w.mustAwait(books, "pretended-tool", v1alpha1.ReasonCompleted)
+
+	a.submit(books, failedPayment, inStore)
+	w.mustAwait(books, "pay", v1alpha1.ReasonFailedAfterWork)
 }
 
 // findInCluster returns the versions of objects of any kind that have a text.
@@ -336,12 +374,12 @@ func (w *world) editExpectation(patch string) {
 }
 
 func (w *world) awaitVerdict() {
-	hasEnded := w.await(books, "pay", v1alpha1.ReasonCompleted, v1alpha1.ReasonExpectationNotMet)
+	hasEnded := w.await(books, "pay", v1alpha1.ReasonCompleted, v1alpha1.ReasonExpectationNotMet, v1alpha1.ReasonFailedAfterWork)
 	w.expect(hasEnded, "pay is %s, and never got a verdict", describe(w.get(books, "pay")))
 }
 
 func (w *world) overrulePayment() {
-	w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
+	w.awaitVerdict()
 	w.run("kubectl delegation resolve -n books pay --done")
 	w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 }
