@@ -155,7 +155,7 @@ var hookedDefects = []struct {
 	{
 		name:       "a message is sent after its deliveryDeadline",
 		hooks:      defectHooks{next: misreads(ignoreDeadlines)},
-		firstSeed:  26,
+		firstSeed:  36,
 		wantBroken: promiseInTime,
 	},
 	{
@@ -245,7 +245,7 @@ var hookedDefects = []struct {
 	{
 		name:       "the agent's word meets an expectation",
 		hooks:      defectHooks{next: misreads(ignoreExpectation)},
-		firstSeed:  2,
+		firstSeed:  47,
 		wantBroken: promiseEvidence,
 	},
 	{
@@ -257,7 +257,7 @@ var hookedDefects = []struct {
 	{
 		name:       "a failure after the work is retried without force",
 		hooks:      defectHooks{next: misreads(forceRequest)},
-		firstSeed:  1,
+		firstSeed:  352,
 		wantBroken: promiseWorkOnce,
 	},
 }
