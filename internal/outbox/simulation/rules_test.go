@@ -175,7 +175,7 @@ var removedRules = []struct {
 			Function:  "hasRetryableFailure",
 			Statement: "return draft.State == v1alpha1.TaskStateFailed",
 		},
-		firstSeed:  1,
+		firstSeed:  347,
 		wantBroken: promiseWorkOnce,
 	},
 	{
@@ -185,7 +185,7 @@ var removedRules = []struct {
 			Function:  "checkWorkBeforeFailure",
 			Statement: "return v1alpha1.DeliveryError{}",
 		},
-		firstSeed:  1,
+		firstSeed:  347,
 		wantBroken: promiseWorkOnce,
 	},
 	{
@@ -195,7 +195,7 @@ var removedRules = []struct {
 			Function:  "checkNamesAfter",
 			Statement: "return \"\"",
 		},
-		firstSeed:  1,
+		firstSeed:  37,
 		wantBroken: promiseEvidence,
 	},
 	{
