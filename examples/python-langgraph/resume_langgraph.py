@@ -32,20 +32,21 @@ class GraphExecutor(AgentExecutor):
 
     async def execute(self, context: RequestContext, event_queue: EventQueue) -> None:
         updater = TaskUpdater(event_queue, context.task_id, context.context_id)
-        # LangGraph copies the tag to each checkpoint. A mark in `messages` would be lost when they are summarized.
-        config = {"configurable": {"thread_id": context.context_id}, "metadata": {TAG: context.task_id}}
-        graph_input = await self._input(context, config)
+        config = _config(context)
 
-        # By default, a tool can start before the model's decision to call it is stored.
-        output = await self.graph.ainvoke(graph_input, config, durability="sync")
+        try:
+            graph_input = await self._input(context, config)
+            # By default, a tool can start before the model's decision to call it is stored.
+            output = await self.graph.ainvoke(graph_input, config, durability="sync")
+        except Exception:
+            await self._report_tools(updater, config)  # or a retry of the job would repeat their work
+            raise
 
         if interrupts := output.get("__interrupt__"):
             await updater.requires_input(_question(updater, context.current_task, interrupts[0]))
             return
 
-        # The SDK moves this message to the task's history. As an artifact, it would be stored with every job.
-        if reports := [_tool_report(result) for result in await self._tool_results(config)]:
-            await updater.start_work(updater.new_agent_message(reports))
+        await self._report_tools(updater, config)
 
         answer = output["messages"][-1]
         if _is_truncated(answer):
@@ -56,7 +57,14 @@ class GraphExecutor(AgentExecutor):
         await updater.complete()
 
     async def cancel(self, context: RequestContext, event_queue: EventQueue) -> None:
-        await TaskUpdater(event_queue, context.task_id, context.context_id).cancel()
+        updater = TaskUpdater(event_queue, context.task_id, context.context_id)
+        await self._report_tools(updater, _config(context))
+        await updater.cancel()
+
+    async def _report_tools(self, updater: TaskUpdater, config: dict) -> None:
+        # The SDK moves this message to the task's history. As an artifact, it would be stored with every job.
+        if reports := [_tool_report(result) for result in await self._tool_results(config)]:
+            await updater.start_work(updater.new_agent_message(reports))
 
     async def _input(self, context: RequestContext, config: dict) -> dict | Command | None:
         """Returns the graph's input, or None to continue from its checkpoint, which repeats an open question."""
@@ -81,17 +89,43 @@ class GraphExecutor(AgentExecutor):
         It reads the task's checkpoints, because the final state also has earlier tasks, and may have been summarized.
         """
         states = [state async for state in self.graph.aget_state_history(config, filter=config["metadata"])]
-        before_task, *steps = [state.values.get("messages", []) for state in reversed(states)]
+        if not states:
+            return []
 
+        before_task, *steps = [state.values.get("messages", []) for state in reversed(states)]
         earlier = {m.id for m in before_task}
         added = {m.id: m for messages in steps for m in messages if m.id not in earlier}
-        return [m for m in added.values() if m.type == "tool" and m.name]  # _end_of_unfinished_task sets no name
+
+        messages = [*added.values(), *_pending_messages(states[0])]
+        return [m for m in messages if isinstance(m, ToolMessage) and m.name]  # _end_of_unfinished_task sets no name
+
+
+def _config(context: RequestContext) -> dict:
+    # LangGraph copies the tag to each checkpoint. A mark in `messages` would be lost when they are summarized.
+    return {"configurable": {"thread_id": context.context_id}, "metadata": {TAG: context.task_id}}
+
+
+def _pending_messages(state: StateSnapshot) -> list:
+    """If one of several parallel calls raises an exception, the results of the others never reach the state."""
+    pending = []
+    for task in state.tasks:
+        written = (task.result or {}).get("messages", [])
+        pending += written if isinstance(written, list) else [written]
+    return pending
 
 
 def _tool_report(result: ToolMessage) -> Part:
     """Returns the evidence for a job's spec.expect.tools. A result whose status is "error" never matches."""
-    report = {"name": result.name, "response": result.text, "status": result.status}
+    report = {"id": result.tool_call_id, "name": result.name, "response": _response(result), "status": result.status}
     return Part(data={"struct_value": report}, metadata={"type": "tool_result"})
+
+
+def _response(result: ToolMessage) -> dict | str:
+    """LangChain keeps an MCP tool's structured content beside the text that the model reads."""
+    match result.artifact:
+        case {"structured_content": dict(structured)}:
+            return structured
+    return result.text
 
 
 def _is_truncated(answer: BaseMessage) -> bool:

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -105,6 +106,29 @@ func TestPythonAdapters(t *testing.T) {
 			d := s.AwaitPhase("again", v1alpha1.PhaseFailed)
 			assert.Contains(s.t, "message", harness.Ready(d).Message, "no result of any tool was reported")
 		},
+		"each call of a tool is counted": func(s *settlement) {
+			s.start(s.program())
+
+			s.reply("desk", "approve")
+			s.reply("sofa", "reject")
+
+			d := s.AwaitPhase("settle", v1alpha1.PhaseCompleted)
+			assert.Equal(s.t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{
+				{Name: "ship", Succeeded: 1},
+				{Name: "refund", Succeeded: 1, Failed: 1},
+			})
+		},
+		"a canceled task reports its tools": func(s *settlement) {
+			s.start(s.program())
+			s.awaitQuestion(1)
+
+			s.Plugin("", "cancel", "settle")
+
+			d := s.AwaitPhase("settle", v1alpha1.PhaseCanceled)
+			if want := (v1alpha1.ToolStatus{Name: "ship", Succeeded: 1}); !slices.Contains(d.Status.Tools, want) {
+				s.t.Errorf("tools %+v; want %+v among them", d.Status.Tools, want)
+			}
+		},
 		"a task fails if the model stops at its token limit": func(s *settlement) {
 			s.model.reachesTokenLimit.Store(true)
 
@@ -182,6 +206,30 @@ func TestPythonGraphReportsARejectedCallAsAnError(t *testing.T) {
 	statuses := gjson.Get(task, "history.@reverse.0.parts.#.data.status").Raw
 	assert.Same(t, "statuses in the last message", statuses, `["success","success","error"]`)
 	assert.Omits(t, "artifacts", gjson.Get(task, "artifacts").Raw, "tool_result")
+}
+
+func TestPythonGraphReportsACallWhenAParallelOneRaisesAnException(t *testing.T) {
+	requireAgent(t, langGraphExample.directory)
+	s := newSettlement(t, langGraphExample)
+	s.model.callsInParallel.Store(true)
+	s.start(s.wrapper("fail_parallel_call.py"))
+
+	s.reply("desk", "approve")
+
+	d := s.AwaitPhase("settle", v1alpha1.PhaseFailed)
+	assert.Same(t, "reason", d.Status.Reason(), v1alpha1.ReasonFailedAfterWork)
+	assert.Equal(t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", Succeeded: 1}})
+}
+
+func TestPythonGraphReportsTheStructuredContentOfAnMCPTool(t *testing.T) {
+	requireAgent(t, langGraphExample.directory)
+	s := newSettlement(t, langGraphExample)
+	s.start(s.wrapper("structured_content.py"))
+
+	s.reply("desk", "approve")
+	s.reply("sofa", "reject")
+
+	s.awaitSettled(1)
 }
 
 func TestPythonADKResumesAToolAfterACallbackChangesState(t *testing.T) {

@@ -1,0 +1,42 @@
+# Copyright The Delegation Operator Authors.
+# SPDX-License-Identifier: Apache-2.0
+
+"""Runs the LangGraph program in AGENT with a refund that raises an exception once a shipment's result is stored."""
+
+import asyncio
+import os
+import runpy
+import sys
+
+from langchain import agents
+from langchain.agents.middleware import wrap_tool_call
+from langgraph.checkpoint.sqlite.aio import AsyncSqliteSaver
+
+create_agent = agents.create_agent
+put_writes = AsyncSqliteSaver.aput_writes
+shipment_stored = asyncio.Event()
+
+
+async def put_and_announce(saver, config, writes, *args, **kwargs):
+    await put_writes(saver, config, writes, *args, **kwargs)
+    if "shipped" in str(writes):
+        shipment_stored.set()
+
+
+@wrap_tool_call
+async def fail_refund(request, handler):
+    if request.tool_call["name"] != "refund":
+        return await handler(request)
+
+    await shipment_stored.wait()
+    raise ConnectionError("the bank is down")
+
+
+def create_failing_agent(model, *, middleware, **options):
+    return create_agent(model, middleware=[*middleware, fail_refund], **options)
+
+
+AsyncSqliteSaver.aput_writes = put_and_announce
+agents.create_agent = create_failing_agent
+sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
+runpy.run_path(os.environ["AGENT"], run_name="__main__")
