@@ -61,6 +61,26 @@ func TestGoClientExample(t *testing.T) {
 		}
 	})
 
+	t.Run("fails if the expected tool hasn't run", func(t *testing.T) {
+		got, err := s.In(t).Command(program, "-expect-tool=ship", "claimed", harness.AgentName, "claimed").CombinedOutput()
+
+		if err == nil || !strings.Contains(string(got), "no result of any tool was reported") {
+			t.Errorf("got %q and the error %v; want a failure with its cause", got, err)
+		}
+	})
+
+	t.Run("fails if the job has completed under another expectation", func(t *testing.T) {
+		if got, err := submit(t, "unchecked", "", "result"); err != nil {
+			t.Fatalf("got %q and the error %v; want a result", got, err)
+		}
+
+		got, err := submit(t, "unchecked", "", "is shipped")
+
+		if err == nil || !strings.Contains(got, "has completed without this expectation") {
+			t.Errorf("got %q and the error %v; want a failure with its cause", got, err)
+		}
+	})
+
 	t.Run("reports why a job has failed", func(t *testing.T) {
 		got, err := submit(t, "broken", "fail=1", "result")
 

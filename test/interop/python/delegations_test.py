@@ -18,7 +18,7 @@ from unittest import mock
 from urllib.parse import urlsplit
 from urllib.request import urlopen
 
-from delegations import ContentMissing, Delegations, KeyInUse, Unsuccessful
+from delegations import ContentMissing, Delegations, ExpectationNotChecked, KeyInUse, Unsuccessful
 from kubernetes.aio import client, config
 
 ANNA = "orders:anna"
@@ -58,6 +58,11 @@ def prevent_self_approval(agent, is_on):
         "patch", "remoteagent", agent, "--type=merge", f"--patch={patch}", "-ojsonpath={.metadata.generation}"
     )
     kubectl_as_admin("wait", "remoteagent", agent, f"--for=jsonpath={{.status.observedGeneration}}={generation}")
+
+
+def mark_as_done(job):
+    subprocess.check_call(["kubectl", "delegation", "resolve", job, "--done", "--kubeconfig=.local/kubeconfig"])
+    kubectl_as_admin("wait", "delegation", job, "--for=condition=Succeeded")
 
 
 async def eventually(is_true):
@@ -190,11 +195,29 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
             with self.subTest(request_metadata=other), self.assertRaises(KeyInUse):
                 await self.jobs.submit("customer", "scripted", "first", request_metadata=other)
 
-    async def test_a_key_is_refused_for_another_expectation(self):
-        await self.jobs.submit("unchecked", "scripted", "first")
+    async def test_a_completed_job_does_not_pass_for_another_expectation(self):
+        job = await self.jobs.submit("unchecked", "scripted", "unchecked now")
+        await self.jobs.result(job)
 
-        with self.assertRaises(KeyInUse):
-            await self.jobs.submit("unchecked", "scripted", "first", expect={"text": "done"})
+        with self.assertRaises(ExpectationNotChecked):
+            await self.jobs.submit("unchecked", "scripted", "unchecked now", expect={"text": "done"})
+
+    async def test_a_corrected_expectation_finds_the_failed_job(self):
+        job = await self.jobs.submit("typo", "scripted", "typo now", expect={"text": "reslut"})
+        await self.jobs.wait(job)
+
+        again = await self.jobs.submit("typo", "scripted", "typo now", expect={"text": "result"})
+
+        await self.assert_unsuccessful("ExpectationNotMet", self.jobs.result(again))
+
+    async def test_a_corrected_expectation_finds_the_job_that_is_marked_as_done(self):
+        job = await self.jobs.submit("overruled", "scripted", "overruled now", expect={"text": "reslut"})
+        await self.jobs.wait(job)
+        mark_as_done(job)
+
+        again = await self.jobs.submit("overruled", "scripted", "overruled now", expect={"text": "result"})
+
+        self.assertEqual(await self.jobs.result(again), f"result of {job}")
 
     async def test_a_key_stays_used_after_its_job_is_deleted(self):
         job = await self.jobs.submit("deleted", "scripted", "first now")
@@ -230,8 +253,8 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         await self.assert_unsuccessful("Failed", self.jobs.result(job))
 
     async def test_an_unmet_expectation_raises_with_what_the_agent_said(self):
-        shipped = {"name": "ship", "response": {"state": "shipped"}}
-        job = await self.jobs.submit("ship/27", "clerk", "Pretend to ship order 27", expect={"tools": [shipped]})
+        expect = {"tools": [{"name": "ship"}]}
+        job = await self.jobs.submit("ship/27", "clerk", "Pretend to ship order 27", expect=expect)
 
         with self.assertRaises(Unsuccessful) as raised:
             await self.jobs.result(job)
