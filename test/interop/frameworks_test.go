@@ -140,6 +140,13 @@ var scenarios = []*scenario{
 		want:  "Failed",
 	},
 	{
+		id:               "after-work",
+		title:            "`spec.retry`, and a failure after the expected tool",
+		run:              failAfterExpectedTool,
+		want:             "Failed (FailedAfterWork)",
+		needsToolReports: true,
+	},
+	{
 		id:    "cancel",
 		title: "cancel",
 		run:   cancelBeforeTool,

@@ -16,6 +16,7 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -181,12 +182,30 @@ func failModel(r *trial) string {
 func failModelAfterTool(text string) func(*trial) string {
 	return func(r *trial) string {
 		r.create(text)
-		harness.Eventually(r.t, harness.Patience, "the model to fail", func(context.Context) (bool, string) {
-			return r.events().Throttled > 0, harness.Describe(r.space.Get(r.job))
-		})
+		r.awaitThrottling()
 
 		return r.describe(r.awaitEnd(), "", 1)
 	}
+}
+
+// failAfterExpectedTool allows a retry, which runs the tool again unless the failed task reports the tool's result.
+func failAfterExpectedTool(r *trial) string {
+	job := r.space.Message(r.job, r.withOrder("Ship order ID, then throttle")).Agent(r.name()).Retry(1, time.Second).Build()
+	job.Spec.Expect = &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: "ship"}}}
+	r.space.Create(job)
+	r.awaitThrottling()
+
+	d := r.awaitEnd()
+	assert.Equal(r.t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", Succeeded: 1}})
+	return r.describe(d, "", 1)
+}
+
+// awaitThrottling waits until the model has responded to the tool's result with HTTP 429.
+func (r *trial) awaitThrottling() {
+	r.t.Helper()
+	harness.Eventually(r.t, harness.Patience, "the model to fail", func(context.Context) (bool, string) {
+		return r.events().Throttled > 0, harness.Describe(r.space.Get(r.job))
+	})
 }
 
 // cancelBeforeTool cancels while the model works, and then lets the model call the tool.
