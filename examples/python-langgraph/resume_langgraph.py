@@ -36,6 +36,9 @@ class GraphExecutor(AgentExecutor):
 
         try:
             graph_input = await self._input(context, config)
+            if graph_input is None:  # if the task keeps crashing the agent, resume.py fails it without this executor
+                await self._report_tools(updater, config)
+
             # By default, a tool can start before the model's decision to call it is stored.
             output = await self.graph.ainvoke(graph_input, config, durability="sync")
         except Exception:

@@ -221,6 +221,22 @@ func TestPythonGraphReportsACallWhenAParallelOneRaisesAnException(t *testing.T) 
 	assert.Equal(t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", Succeeded: 1}})
 }
 
+func TestPythonGraphReportsTheToolsOfATaskThatKeepsKillingTheAgent(t *testing.T) {
+	requireAgent(t, langGraphExample.directory)
+	const maxRuns = 5
+	s := newSettlement(t, langGraphExample)
+	s.shop.disrupt(refundDeskPath, maxRuns, neverRespond)
+	s.start(s.program())
+	s.reply("desk", "approve")
+
+	for run := 1; run <= maxRuns; run++ {
+		s.killWhen("the refund", func() bool { return s.shop.callsTo(refundDeskPath) >= run })
+	}
+
+	d := s.AwaitPhase("settle", v1alpha1.PhaseFailed)
+	assert.Same(t, "reason", d.Status.Reason(), v1alpha1.ReasonFailedAfterWork)
+}
+
 func TestPythonGraphReportsTheStructuredContentOfAnMCPTool(t *testing.T) {
 	requireAgent(t, langGraphExample.directory)
 	s := newSettlement(t, langGraphExample)
