@@ -8,7 +8,8 @@ import (
 )
 
 // DelegationReceipt records that a deleted job has used a messageId at an agent. A later job with the same agentRef and
-// messageId isn't sent: it follows the earlier task, or ends with the recorded outcome.
+// messageId isn't sent: it follows the earlier task, or ends with the recorded outcome. A job with that messageId for
+// another agent is rejected.
 //
 // Only the operator writes receipts. They contain no text from a message or a result. Deleting a receipt makes its
 // messageId new again. Each namespace keeps its newest 10,000 receipts.
@@ -23,7 +24,7 @@ import (
 // +kubebuilder:printcolumn:name="Task",type=string,priority=1,JSONPath=`.spec.taskId`
 type DelegationReceipt struct {
 	metav1.TypeMeta `json:",inline"`
-	// metadata is the standard metadata of an object. The name is a hash of spec.agentRef and spec.messageId.
+	// metadata is the standard metadata of an object. The name is a hash of the messageId.
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 

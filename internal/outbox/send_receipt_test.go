@@ -164,6 +164,55 @@ func TestAJobWithTheMessageIDOfAReceipt(t *testing.T) {
 	}
 }
 
+func TestAJobWithTheMessageIDOfAReceiptFromAnotherRemoteAgent(t *testing.T) {
+	reapplyAtOtherAgent := func(w *world) {
+		deleted := newWorld(w.t)
+		deleted.BindTask(v1alpha1.TaskStateCompleted)
+
+		*w = *reapplyAfterDeletion(deleted)
+		w.Related.Receipt.Spec.AgentRef.Name = "reviewer"
+	}
+
+	runCases(t, map[string]testCase{
+		"is rejected before any call if the endpoints differ": {
+			given: func(w *world) {
+				reapplyAtOtherAgent(w)
+				w.MoveAgent("another endpoint")
+			},
+			wantPhase:   v1alpha1.PhaseRejected,
+			wantReason:  v1alpha1.ReasonMessageIDInUse,
+			wantMessage: []string{"at RemoteAgent reviewer", "a new messageId repeats the work"},
+		},
+		"is rejected even if its retry is forced": {
+			given: func(w *world) {
+				reapplyAtOtherAgent(w)
+				w.MoveAgent("another endpoint")
+				w.EnterRequestedRetry(v1alpha1.RetryRequest{Number: 1, Force: true})
+			},
+			wantPhase:  v1alpha1.PhaseRejected,
+			wantReason: v1alpha1.ReasonMessageIDInUse,
+		},
+		"follows the task if the endpoint is the same": {
+			given: func(w *world) {
+				reapplyAtOtherAgent(w)
+				resumeFromReceipt(w)
+				w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateCompleted)
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+		},
+		"neither sends nor completes if that endpoint doesn't return the task": {
+			given: func(w *world) {
+				reapplyAtOtherAgent(w)
+				resumeFromReceipt(w)
+				w.Respond(wire.GetTask, wire.Absent)
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonTaskNotFound,
+		},
+	})
+}
+
 func TestAJobThatHasResumedFromAReceipt(t *testing.T) {
 	tests := map[string]struct {
 		earlierState v1alpha1.TaskState

@@ -40,7 +40,8 @@ spec:
       openAPIV3Schema:
         description: |-
           DelegationReceipt records that a deleted job has used a messageId at an agent. A later job with the same agentRef and
-          messageId isn't sent: it follows the earlier task, or ends with the recorded outcome.
+          messageId isn't sent: it follows the earlier task, or ends with the recorded outcome. A job with that messageId for
+          another agent is rejected.
 
           Only the operator writes receipts. They contain no text from a message or a result. Deleting a receipt makes its
           messageId new again. Each namespace keeps its newest 10,000 receipts.

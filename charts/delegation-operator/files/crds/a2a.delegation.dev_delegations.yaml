@@ -152,6 +152,7 @@ spec:
                   that the operator derives from the namespace and the messageId.
                   If the RemoteAgent is in another namespace, the operator sends a UUID derived from the namespace and this value.
                   A message waits while another task in its context is unfinished, because the agent could mistake it for a reply.
+                  That holds for all agents of the namespace, since they may share their conversations.
                 maxLength: 256
                 minLength: 1
                 pattern: ^[!-~]+$
@@ -440,6 +441,8 @@ spec:
                   Set it in manifests that are kept in Git. The operator then looks for an existing task before the first attempt,
                   so a rebuilt cluster can find the task again. An id that you set stays used after the job is deleted, because
                   the operator keeps a DelegationReceipt.
+                  An id names one piece of work in its namespace, whichever agent does it. To send one event to two agents, add the
+                  agent to the id, as in 4f2a9c-review and 4f2a9c-scan.
                   A retry that follows an earlier task is sent as `<messageId>-retry-<n>`, where n is the number of earlier tasks.
                   If the RemoteAgent is in another namespace, the operator sends `<namespace>/<messageId>`.
                 maxLength: 200

@@ -290,6 +290,7 @@ spec:
                           that the operator derives from the namespace and the messageId.
                           If the RemoteAgent is in another namespace, the operator sends a UUID derived from the namespace and this value.
                           A message waits while another task in its context is unfinished, because the agent could mistake it for a reply.
+                          That holds for all agents of the namespace, since they may share their conversations.
                         maxLength: 256
                         minLength: 1
                         pattern: ^[!-~]+$

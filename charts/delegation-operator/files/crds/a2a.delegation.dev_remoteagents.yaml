@@ -738,7 +738,8 @@ spec:
               preventSelfApproval:
                 description: |-
                   preventSelfApproval keeps the author of a job from replying to its questions. The operator rejects a reply unless
-                  the reply and its job both have a spec.author, and the two differ.
+                  the reply and its job both have a spec.author, and the two differ. A job without an author isn't sent, because
+                  nobody could answer it.
                 type: boolean
               sessionHeader:
                 description: |-
