@@ -6,6 +6,7 @@ package outbox
 import (
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -46,6 +47,19 @@ func (dec *decision) requireNotSuspended() Step {
 		return nil
 	}
 	return dec.planHoldOrEnd(dec.checkSuspension())
+}
+
+// requireAuthor holds back a job whose questions nobody could answer: spec.preventSelfApproval rejects every reply to a
+// job without an author, and by then the task may have done part of its work.
+func (dec jobDecision) requireAuthor() Step {
+	if !dec.Agent.PreventsSelfApproval || dec.spec.Author != "" {
+		return nil
+	}
+
+	if dec.Delegation.Labels[v1alpha1.ScheduleLabel] != "" {
+		return dec.planHoldOrEnd(dec.explain(text.RunNeedsAuthor))
+	}
+	return dec.planHoldOrEnd(dec.explain(text.NeedsAuthor))
 }
 
 func (dec jobDecision) requireRefinedJobs() Step {
