@@ -176,6 +176,7 @@ func (t *task) encode() map[string]any {
 	case current.state == completed && !t.agent.hidesResults:
 		encoded["artifacts"] = t.artifacts()
 	case current.state == failed && t.FailsAfterWork:
+		status["message"] = map[string]any{"messageId": "failure", "role": "ROLE_AGENT", "parts": textParts("the model is overloaded")}
 		encoded["artifacts"] = t.artifacts()
 	}
 
