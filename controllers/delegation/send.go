@@ -144,11 +144,7 @@ func (rc *reconciliation) verifyResponse(
 	// have returned.
 	lacksHistory := response.Task != nil && len(response.Task.UserMessages) == 0
 	if call.NeedsHistory && lacksHistory {
-		polled := agent.GetTask(ctx, response.Task.ID).Task
-		if polled != nil && polled.State == response.Task.State {
-			response.Task.UserMessages = polled.UserMessages
-			response.Task.ToolReports = polled.ToolReports
-		}
+		copyHistory(response.Task, agent.GetTask(ctx, response.Task.ID).Task)
 	}
 
 	// The task's state shows why a reply was refused.
@@ -167,6 +163,20 @@ func (rc *reconciliation) verifyResponse(
 	}
 
 	return response
+}
+
+// copyHistory gives a task what a poll has read from its history. If the poll, which may be nil, doesn't show the same
+// state, the history is marked as incomplete, so that a failed task doesn't seem to have run no tools.
+func copyHistory(task, polled *wire.Task) {
+	if polled == nil || polled.State != task.State {
+		task.HistoryIncomplete = true
+		return
+	}
+
+	task.UserMessages = polled.UserMessages
+	task.ToolReports = polled.ToolReports
+	task.LastMessage = polled.LastMessage
+	task.HistoryIncomplete = polled.HistoryIncomplete
 }
 
 // needsDuplicateSearch reports whether to look for a second task of the message, which a gateway causes if it repeats

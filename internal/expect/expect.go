@@ -94,7 +94,7 @@ func Size(expected *v1alpha1.Expectation) int {
 // IsPartial reports whether some of the tools' results may be in a part of the response that wasn't read.
 func (r Response) IsPartial() bool {
 	task := r.Task
-	return task != nil && (task.Truncated || task.HistoryCut || task.UnreadArtifactCount() > 0)
+	return task != nil && (task.Truncated || task.HistoryIncomplete || task.UnreadArtifactCount() > 0)
 }
 
 // LatestReply returns what the history shows about the latest reply to the task's questions. It returns Proceeds if

@@ -48,6 +48,9 @@ var failures = map[string]completion{
 	"a blocking response without a history": completions["a blocking response without a history"],
 	"an adoption":                           completions["an adoption"],
 	"a receipt whose task is gone":          completions["a receipt whose task is gone"],
+	"a blocking response whose history can't be polled": payingAt(traits{
+		holdsResponse: true, respondsWithoutHistory: true, storesLate: true, failsPolls: true,
+	}),
 	"a receipt whose task the agent still has": func(w *world, s script) *agent {
 		a := payingAt(ordinary)(w, s)
 		w.awaitVerdict()

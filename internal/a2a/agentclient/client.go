@@ -311,7 +311,7 @@ func (c *Client) getWholeHistory(ctx context.Context, cut wire.Result) wire.Resu
 		return whole
 	}
 
-	cut.Task.HistoryCut = true
+	cut.Task.HistoryIncomplete = true
 	return cut
 }
 

@@ -116,7 +116,7 @@ func TestAnEndedTaskWhoseHistoryFillsTheLengthIsReadAgainWithoutOne(t *testing.T
 			task := cmp.Or(result.Task, &wire.Task{})
 			assert.Same(t, "the outcome", result.Outcome, tc.wantOutcome)
 			assert.Same(t, "messages", len(task.History), tc.wantMessages)
-			assert.Same(t, "HistoryCut", task.HistoryCut, tc.wantCut)
+			assert.Same(t, "HistoryIncomplete", task.HistoryIncomplete, tc.wantCut)
 		})
 	}
 }

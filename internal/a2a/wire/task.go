@@ -49,8 +49,8 @@ type Task struct {
 	ToolReports []ToolReport
 	// LastMessage is what the last of UserMessages does. Like ToolReports, it is read only for a task that has ended.
 	LastMessage Intent
-	// HistoryCut is true if the history fills the length that the client asked for, and the rest couldn't be read.
-	HistoryCut bool
+	// HistoryIncomplete is true if the response lacks all or part of the history, and the rest couldn't be read.
+	HistoryIncomplete bool
 
 	// Artifacts are the task's results.
 	Artifacts []Artifact
