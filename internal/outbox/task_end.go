@@ -75,8 +75,8 @@ func (dec jobDecision) applyOverrule(draft *statusDraft) {
 	draft.applyReport(dec.explainResolution(text.Done, draft))
 }
 
-// explainCompletion builds the report for a job that completes. A tool that ran too often doesn't fail the job, since it
-// may have a key that makes the repetition harmless. result may be nil.
+// explainCompletion builds the report for a job that completes. A tool that ran too often doesn't fail the job, since
+// it may have a key that makes the repetition harmless. result may be nil.
 func (dec jobDecision) explainCompletion(draft *statusDraft, result *CallResult) *record.Report {
 	report := dec.explainSuccess(draft, result)
 

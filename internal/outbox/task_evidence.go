@@ -44,7 +44,8 @@ func (dec jobDecision) applyTools(draft *statusDraft, verdict *Verdict) {
 	}
 }
 
-// checkWorkBeforeFailure returns the error for a failed task whose retry may repeat an expected tool, or the zero value.
+// checkWorkBeforeFailure returns the error for a failed task whose retry may repeat an expected tool, or the zero
+// value.
 func (dec jobDecision) checkWorkBeforeFailure(draft *statusDraft, verdict *Verdict) v1alpha1.DeliveryError {
 	expected := dec.expectedTools()
 	succeeded := dec.succeededExpectedTool(draft)
@@ -78,8 +79,8 @@ func (dec jobDecision) checkExpectation(draft *statusDraft, verdict *Verdict) v1
 	return v1alpha1.DeliveryError{Code: code, Message: shorten(unmet)}
 }
 
-// checkNamesAfter returns why a tool's name alone is no evidence after the given reply, or "" if it is. A tool that asks
-// for its own approval reports a rejection like any other result.
+// checkNamesAfter returns why a tool's name alone is no evidence after the given reply, or "" if it is. A tool that
+// asks for its own approval reports a rejection like any other result.
 func (dec jobDecision) checkNamesAfter(reply wire.Intent) string {
 	if reply == wire.Proceeds || !slices.ContainsFunc(dec.expectedTools(), v1alpha1.ExpectedTool.IsNameOnly) {
 		return ""
@@ -91,8 +92,8 @@ func (dec jobDecision) checkNamesAfter(reply wire.Intent) string {
 	return "a tool's name alone is no evidence, because the task may have had a rejection that its history doesn't show"
 }
 
-// latestReply returns the intent of the task's latest reply: Proceeds if there was none, and "" if that isn't known. The
-// status lacks the replies from before a receipt, a restore or a rebuild.
+// latestReply returns the intent of the task's latest reply: Proceeds if there was none, and "" if that isn't known.
+// The status lacks the replies from before a receipt, a restore or a rebuild.
 func (dec jobDecision) latestReply(draft *statusDraft, verdict *Verdict) wire.Intent {
 	if draft.rejectingReply() != nil || verdict.LatestReply == wire.Rejects {
 		return wire.Rejects

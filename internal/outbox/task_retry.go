@@ -48,8 +48,8 @@ func (dec jobDecision) applyRetryPolicy(draft *statusDraft) bool {
 	return true
 }
 
-// hasRetryableFailure reports whether spec.retry covers the way in which the task has ended. If the work is done, the job
-// must also have declared, with onUnknown: Resend, that it may run twice.
+// hasRetryableFailure reports whether spec.retry covers the way in which the task has ended. If the work is done, the
+// job must also have declared, with onUnknown: Resend, that it may run twice.
 func (dec jobDecision) hasRetryableFailure(draft *statusDraft) bool {
 	return draft.State == v1alpha1.TaskStateFailed && (!draft.hasFailedAfterWork() || dec.resendsUnknown())
 }
