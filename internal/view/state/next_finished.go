@@ -4,6 +4,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -57,6 +59,10 @@ func MayBePartlyDone(job *v1alpha1.Delegation) bool {
 	return record.CanRetry(job) && len(record.TaskIDs(job)) > 0
 }
 
+func hasSucceededTool(job *v1alpha1.Delegation) bool {
+	return slices.ContainsFunc(job.Status.Tools, func(tool v1alpha1.ToolStatus) bool { return tool.Succeeded > 0 })
+}
+
 // HasLostTask reports whether a job has failed because the agent didn't show its task. That may have been temporary.
 func HasLostTask(job *v1alpha1.Delegation) bool {
 	return job.Status.Reason() == v1alpha1.ReasonTaskNotFound && job.Status.TaskID != ""
@@ -85,6 +91,9 @@ func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	}
 	if record.NeedsForce(job) {
 		return Step{"The work may have been done. If it is safe to repeat, retry the job", retry + " --force"}
+	}
+	if hasSucceededTool(job) {
+		return Step{"A tool has already succeeded, and may run again. Only if that is safe, retry the job", retry}
 	}
 	if MayBePartlyDone(job) {
 		return Step{"Part of the work may have been done. If it is safe to repeat, retry the job", retry}

@@ -199,6 +199,16 @@ func TestRetryStepWarnsIfTheJobHadATask(t *testing.T) {
 	}
 }
 
+func TestRetryStepWarnsOfAToolThatSucceededWithoutBeingExpected(t *testing.T) {
+	job := newJob("Failed", "Failed", withFailedTask)
+	job.Status.Tools = []v1alpha1.ToolStatus{{Name: "ship", Succeeded: 1}}
+
+	step := NextStep(Prompt{Namespace: "books"}, job, nil)
+
+	assert.Equal(t, "command", step.Command, "kubectl delegation retry x")
+	assert.Contains(t, "advice", step.Advice, "A tool has already succeeded")
+}
+
 func TestRejectedJobGetsNoAdvice(t *testing.T) {
 	job := newJob("Failed", "ApprovalRejected", withTask)
 
