@@ -37,7 +37,7 @@ func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string
 		return r.explainStaleResolution(resolution)
 	}
 	if r.Lifecycle != Active {
-		return fmt.Sprintf("the Delegation is %s", r.Status.Phase)
+		return r.explainEnded(resolution.Action)
 	}
 
 	// The action must be valid for the delivery state.
@@ -58,6 +58,14 @@ func (r *Record) ExplainRefusedResolution(resolution v1alpha1.Resolution) string
 	}
 
 	return r.explainStaleResolution(resolution)
+}
+
+// explainEnded returns why an action doesn't apply to a Delegation that is no longer active.
+func (r *Record) explainEnded(action v1alpha1.ResolutionAction) string {
+	if action == v1alpha1.ResolutionDone && r.Status.Phase == v1alpha1.PhaseFailed {
+		return "the Delegation is Failed, and only a failure that is due to spec.expect can be marked as done"
+	}
+	return fmt.Sprintf("the Delegation is %s", r.Status.Phase)
 }
 
 // CanOverrule reports whether a job has failed with a reason that rests on spec.expect, and no retry is pending. Unlike
