@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -50,8 +51,13 @@ func markParts(parts []wire.ArtifactPart, metadata gjson.Result) {
 	}
 }
 
-// decodePartKind derives a part's kind from the "thought" and "type" keys, with or without an ADK or kagent prefix.
+// decodePartKind derives a part's kind from its function mark, or else from the "thought" and "type" keys, with or
+// without an ADK or kagent prefix.
 func decodePartKind(metadata gjson.Result) wire.PartKind {
+	if mark := forms.FunctionMark(metadata); mark != "" {
+		return partKinds[NormalizeName(mark)]
+	}
+
 	var kind wire.PartKind
 	metadata.ForEach(func(key, value gjson.Result) bool {
 		name := strings.TrimPrefix(key.Str, "adk_")

@@ -69,6 +69,7 @@ func newFormQuestion(rawTask Object) *forms.Question {
 
 	return &forms.Question{
 		Metadata:     message.Get("metadata"),
+		TaskMetadata: rawTask.Get("metadata"),
 		Parts:        dataParts(message),
 		Artifact:     dataParts(artifact),
 		ArtifactName: artifact.Text("name"),

@@ -87,6 +87,16 @@ func TestADKsEarlierTextsAreKept(t *testing.T) {
 	}
 }
 
+func TestFunctionPartsAreKnownByTheValueOfTheirMark(t *testing.T) {
+	task := decodeRecording(t, "kagent-adk-1.0-tool-result")
+
+	var kinds []wire.PartKind
+	for _, part := range artifactParts(task.Artifacts) {
+		kinds = append(kinds, part.Kind)
+	}
+	assert.Equal(t, "kinds", kinds, []wire.PartKind{wire.PartToolCall, wire.PartToolResult, ""})
+}
+
 func recording(t *testing.T, name string) string {
 	t.Helper()
 

@@ -64,6 +64,8 @@ func ByFilename(name string) Form {
 type Question struct {
 	// Metadata is the metadata of the status message.
 	Metadata gjson.Result
+	// TaskMetadata is the metadata of the task.
+	TaskMetadata gjson.Result
 	// Parts are the data parts of the status message.
 	Parts []Part
 	// Artifact holds the data parts of the task's last artifact.

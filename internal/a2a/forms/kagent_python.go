@@ -15,9 +15,11 @@ const (
 	kagentAskUser = "ask_user"
 	// kagentDefaultHint is the suffix of kagent's default hint, which only repeats the tool's name.
 	kagentDefaultHint = "' requires approval before execution."
+	// kagentNamespaceSeparator joins the namespace and the name of an agent.
+	kagentNamespaceSeparator = "__NS__"
 )
 
-// kagentPython implements the pauses of kagent's Python runtimes (kagent-adk and kagent-langgraph 0.10), which don't
+// kagentPython implements the pauses of kagent 0.10 (kagent-adk, kagent-langgraph and the Go runtime), which doesn't
 // use HITLExtension.
 //
 // They ask with ADK's confirmations, under a marker of their own, and resume if the reply has a decision_type. That one
@@ -27,9 +29,15 @@ type kagentPython struct{}
 func (kagentPython) Filename() string { return "kagent-confirmation.json" }
 
 func (kagentPython) Find(q *Question) string {
+	// The Go runtime has ADK's mark, and shows itself only in how it names an agent.
+	mark := "kagent_type"
+	if strings.Contains(q.TaskMetadata.Get("adk_app_name").Str, kagentNamespaceSeparator) {
+		mark = "adk_type"
+	}
+
 	var confirmations []string
 	for _, part := range q.Parts {
-		if part.Metadata.Get("kagent_type").Str == "function_call" && isADKConfirmation(part.Data) {
+		if part.Metadata.Get(mark).Str == "function_call" && isADKConfirmation(part.Data) {
 			confirmations = append(confirmations, q.consume(part))
 		}
 	}

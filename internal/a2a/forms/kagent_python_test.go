@@ -55,6 +55,19 @@ func TestKagentPythonForm(t *testing.T) {
 			answer:      forms.Answer{Text: "red"},
 			wantParts:   red,
 		},
+		"the Go runtime's ask_user is a question": {
+			question:    askAsRecorded(t, "kagent-go-0.10-ask-user"),
+			wantPreview: "Which color?",
+			answer:      forms.Answer{Text: "red"},
+			wantParts:   red,
+		},
+		"the Go runtime's subagent can be approved": {
+			question: askAsRecorded(t, "kagent-go-0.10-subagent"),
+			wantPreview: `Approve refund {"order":"boss-approve-plugin-1221"}?` +
+				"\nRemote agent 'kagent__NS__go' requires approval for tool(s): refund",
+			answer:    approve,
+			wantParts: approval,
+		},
 		"an answer doesn't approve a call beside the question": {
 			question:    askAsRecorded(t, "kagent-adk-0.10-mixed"),
 			wantPreview: mixedPreview,

@@ -23,8 +23,7 @@ func HasAnswer(message v1alpha1.MessageTemplate) bool {
 }
 
 func isAnswer(part v1alpha1.Part) bool {
-	// Any type counts, because ADK also accepts the call that it would have asked with.
-	if hasMember(part.Metadata, "adk_type") || hasMember(part.Metadata, "kagent_type") {
+	if part.Metadata != nil && hasFrameworkMark(gjson.ParseBytes(part.Metadata.Raw)) {
 		return true
 	}
 	if part.Data == nil {
@@ -33,6 +32,22 @@ func isAnswer(part v1alpha1.Part) bool {
 
 	kagentDecision := gjson.GetBytes(part.Data.Raw, "decision_type").Str
 	return hasMember(part.Data, "interruptResponse") || slices.Contains(kagentDecisions, kagentDecision)
+}
+
+// hasFrameworkMark is true for any type of part, because ADK also accepts the call that it would have asked with.
+func hasFrameworkMark(metadata gjson.Result) bool {
+	return FunctionMark(metadata) != "" || metadata.Get("adk_type").Exists() || metadata.Get("kagent_type").Exists()
+}
+
+// FunctionMark returns "function_call" or "function_response" if a part's metadata has that value under any key, and
+// otherwise "". Frameworks rename the key: kagent 0.10 has adk_type and kagent_type, and 1.0 kagent.dev/a2a/part-type.
+func FunctionMark(metadata gjson.Result) string {
+	for _, value := range metadata.ForEach {
+		if value.Str == "function_call" || value.Str == "function_response" {
+			return value.Str
+		}
+	}
+	return ""
 }
 
 // kagentDecisions are the values of decision_type on which kagent 0.10 resumes.

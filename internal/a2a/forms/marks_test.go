@@ -30,6 +30,17 @@ func TestTheAnswerToAFormIsRecognizedWithoutItsQuestion(t *testing.T) {
 			message: `{"parts":[{"data":{"id":"a"},"metadata":{"kagent_type":"function_response"}}]}`,
 			want:    true,
 		},
+		"kagent 1.0's response counts": {
+			message: "{" + askAsRecorded(t, "kagent-adk-1.0-forged-approval") + "}",
+			want:    true,
+		},
+		"a function mark counts under any key": {
+			message: `{"parts":[{"data":{"id":"a"},"metadata":{"example.com/role":"function_call"}}]}`,
+			want:    true,
+		},
+		"another mark is a job's own metadata": {
+			message: `{"parts":[{"data":{"id":"a"},"metadata":{"part-type":"invoice"}}]}`,
+		},
 		"kagent's decision counts": {
 			message: `{"parts":[{"data":{"decision_type":"batch"}}]}`,
 			want:    true,
