@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -44,9 +45,22 @@ func (r *Reconciler) auditDecision(rc *reconciliation, kind, author string, when
 	r.AuditLog.Info("decision", append(fields, details...)...)
 }
 
+// auditSentReply logs a reply that is about to be sent. Request metadata that it has inherited from its job may
+// determine for whom the tool runs. It is taken from the built request, because the cached job may lack it.
+func (r *Reconciler) auditSentReply(rc *reconciliation) {
+	var details []any
+	metadata := rc.message.request.Metadata
+	if rc.delegation.Spec.RequestMetadata == nil && len(metadata) > 0 {
+		content, _ := json.Marshal(metadata) // it was decoded from JSON
+		details = []any{"inheritedRequestMetadata", string(content)}
+	}
+
+	r.auditReply(rc, rc.unfinishedJob(), "Sent", details...)
+}
+
 // auditReply logs a reply to a job, which is nil if it doesn't exist. Neither object may be trimmed. The outcome is
 // Sent, or the reason with which the reply has ended.
-func (r *Reconciler) auditReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string) {
+func (r *Reconciler) auditReply(rc *reconciliation, job *v1alpha1.Delegation, outcome string, further ...any) {
 	reply := rc.delegation
 	details := []any{"outcome", outcome, "job", reply.Spec.Continues.Name}
 
@@ -67,7 +81,7 @@ func (r *Reconciler) auditReply(rc *reconciliation, job *v1alpha1.Delegation, ou
 		details = append(details, "inputDigests", attempt.Inputs)
 	}
 
-	r.auditDecision(rc, "reply", reply.Spec.Author, reply.CreationTimestamp.Time, details...)
+	r.auditDecision(rc, "reply", reply.Spec.Author, reply.CreationTimestamp.Time, append(details, further...)...)
 }
 
 // auditUpdate logs the decision that an update is about to record, if any: a resolution, or a reply that ends unsent.

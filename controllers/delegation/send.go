@@ -53,7 +53,7 @@ func (r *Reconciler) sendMessage(
 
 	r.observeUsage(rc.delegation)
 	if rc.delegation.Spec.Continues != nil {
-		r.auditReply(rc, rc.unfinishedJob(), "Sent")
+		r.auditSentReply(rc)
 	}
 
 	result.Result = r.transmit(ctx, rc, call, token, options)

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -33,7 +35,9 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 		},
 		malloryRoles: []string{"edit", "view", "approver"},
 	})
-	b.create(b.bob, b.Script("job", "now fail=2 ask=Pay?").With(by("bob")))
+	b.create(b.bob, b.Script("job", "now fail=2 ask=Pay?").With(by("bob")).With(func(spec *v1alpha1.DelegationSpec) {
+		spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"customer":"acme"}`)}
+	}))
 	b.AwaitPhase("job", v1alpha1.PhaseUnknown)
 	b.agent.Set(harness.Switches{})
 	extendAttempts(b.Space)
@@ -71,6 +75,8 @@ func TestDecisionsOutliveTheirObjects(t *testing.T) {
 			"question":       "Pay?",
 			"questionDigest": job.Status.Questions[0].Digest,
 			"reply":          `{"parts":[{"text":"Approve"}]}`,
+
+			"inheritedRequestMetadata": `{"customer":"acme"}`,
 		},
 	})
 
