@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
 
@@ -52,25 +53,41 @@ func (in *inputReader) completeReply(ctx context.Context) (v1alpha1.JobSpec, err
 	if index < 0 {
 		return spec, newQuestionGoneError(ref)
 	}
-	if forms.HasPayload(spec.Message) {
-		return spec, nil
-	}
 
-	question := &job.Status.Questions[index]
-	content, err := in.readForm(ctx, ref.Name, question)
+	spec.Message, err = in.encodeReply(ctx, &job.Status.Questions[index])
 	if err != nil {
 		return spec, err
 	}
 
-	request := forms.ReadQuestion(question, content)
-	encoded, err := request.EncodeWords(spec.Message, in.delegation.Spec.Author)
-	if err != nil {
-		return spec, newInputError(v1alpha1.ReasonRejected, "the reply doesn't fit the question",
-			"nothing was sent, and the question stays open for a new reply: %v", err)
+	if forms.ApprovesNewestCall(spec.Message) && record.HasInheritedQuestion(job) {
+		return spec, newMisfitError(forms.ErrInheritedQuestion)
+	}
+	return spec, nil
+}
+
+// encodeReply returns the reply's message in the form of its question. With an error, it returns it as written.
+func (in *inputReader) encodeReply(ctx context.Context, question *v1alpha1.Question) (v1alpha1.MessageTemplate, error) {
+	spec := &in.delegation.Spec
+	if forms.HasPayload(spec.Message) {
+		return spec.Message, nil
 	}
 
-	spec.Message = encoded
-	return spec, nil
+	content, err := in.readForm(ctx, spec.Continues.Name, question)
+	if err != nil {
+		return spec.Message, err
+	}
+
+	request := forms.ReadQuestion(question, content)
+	encoded, err := request.EncodeWords(spec.Message, spec.Author)
+	if err != nil {
+		return spec.Message, newMisfitError(err)
+	}
+	return encoded, nil
+}
+
+func newMisfitError(cause error) error {
+	return newInputError(v1alpha1.ReasonRejected, "the reply doesn't fit the question",
+		"nothing was sent, and the question stays open for a new reply: %v", cause)
 }
 
 // readJob returns the whole job of a reply.

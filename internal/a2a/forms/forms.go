@@ -41,7 +41,7 @@ type Form interface {
 // All lists the forms in the order in which they are tried. The first one that finds a request wins.
 var All = []Form{
 	kagent{},
-	kagentPython{},
+	kagentConfirmation{},
 	structuredInput{},
 	adk{},
 	mastra{},

@@ -4,6 +4,7 @@
 package forms
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -26,12 +27,7 @@ func isAnswer(part v1alpha1.Part) bool {
 	if part.Metadata != nil && hasFrameworkMark(gjson.ParseBytes(part.Metadata.Raw)) {
 		return true
 	}
-	if part.Data == nil {
-		return false
-	}
-
-	kagentDecision := gjson.GetBytes(part.Data.Raw, "decision_type").Str
-	return hasMember(part.Data, "interruptResponse") || slices.Contains(kagentDecisions, kagentDecision)
+	return hasMember(part.Data, "interruptResponse") || slices.Contains(kagentDecisions, kagentDecision(part))
 }
 
 // hasFrameworkMark is true for any type of part, because ADK also accepts the call that it would have asked with.
@@ -53,6 +49,27 @@ func FunctionMark(metadata gjson.Result) string {
 // kagentDecisions are the values of decision_type on which kagent 0.10 resumes.
 var kagentDecisions = []string{"approve", "reject", "batch"}
 
+func kagentDecision(part v1alpha1.Part) string {
+	if part.Data == nil {
+		return ""
+	}
+	return gjson.GetBytes(part.Data.Raw, "decision_type").Str
+}
+
+// ErrInheritedQuestion explains why a reply for which [ApprovesNewestCall] holds can't answer an inherited question.
+var ErrInheritedQuestion = errors.New("the question was inherited from a deleted job, and the agent would approve " +
+	"the newest call of its context, which may be another one; reject it and create a new job, " +
+	"which repeats what ran before the question")
+
+// ApprovesNewestCall reports whether a reply approves without naming a call, in a way that kagent's Python runtimes
+// (0.10) apply to the newest call of the context. A batch also approves the calls that it doesn't name.
+func ApprovesNewestCall(reply v1alpha1.MessageTemplate) bool {
+	return slices.ContainsFunc(reply.Parts, func(part v1alpha1.Part) bool {
+		decision := kagentDecision(part)
+		return decision == "approve" || decision == "batch"
+	})
+}
+
 // IsRejection reports whether a reply rejects: with the word reject, or with the data that Encode writes for that.
 func IsRejection(reply v1alpha1.MessageTemplate) bool {
 	var data [][]byte
@@ -73,8 +90,8 @@ func Rejects(texts []string, data [][]byte) bool {
 
 // rejections has the value with which each form rejects, by its path in the data.
 var rejections = map[string]string{
-	"response.confirmed":         "false",    // ADK
-	"decision_type":              `"reject"`, // kagent
+	"response.confirmed":         "false",    // ADK, and kagent's runtimes that are built on it
+	"decision_type":              `"reject"`, // kagent-langgraph
 	"@this":                      "false",    // LangGraph
 	"decisions.0.type":           `"reject"`, // LangGraph's middleware
 	"interruptResponse.response": "false",    // Strands

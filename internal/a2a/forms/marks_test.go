@@ -74,6 +74,8 @@ func TestTheAnswerToAFormIsRecognizedWithoutItsQuestion(t *testing.T) {
 func TestARejectionIsRecognizedInEachForm(t *testing.T) {
 	questions := map[string]string{
 		"ADK":                    askWithADK(),
+		"kagent-adk":             askAsRecorded(t, "kagent-adk-0.10-subagent"),
+		"kagent-langgraph":       askAsRecorded(t, "kagent-langgraph-0.10-approval"),
 		"LangGraph's boolean":    askAsRecorded(t, "langgraph-0.16-boolean"),
 		"LangGraph's middleware": askWithArtifact("Interrupt", `{"data":{"value":{"action_requests":[{"name":"refund"}]}}}`),
 		"LangGraph's schema":     askWithInterrupt(approvalSchema),

@@ -6,20 +6,21 @@ package forms
 import (
 	"cmp"
 	"regexp"
-	"strings"
 
 	"github.com/tidwall/gjson"
 )
 
-// adkResponse matches the data of a confirmation response, as serialized by the API server.
+// adkResponse matches a confirmation response at the start of the data, as serialized by the API server. Its payload
+// may have only what kagentReply adds to a decision: the reason for a rejection, and the task of a subagent.
 var adkResponse = regexp.MustCompile(
-	`^\{"id":"[^"\\]*","name":"` + adkFunction + `","response":\{"confirmed":(true|false)\}\}$`)
+	`^(\{"id":"[^"\\]*","name":"` + adkFunction + `","response":\{"confirmed":(?:true|false)` +
+		`(?:,"payload":\{(?:"(?:context_id|rejection_reason|task_id)":"(?:[^"\\]|\\.)*",?)+\})?\}\})(?: |$)`)
 
-// kagentRejectionWithReason matches the data that encodeKagentRejection writes for a reason.
+// kagentRejectionWithReason matches the data that kagent-langgraph gets for a rejection with a reason.
 var kagentRejectionWithReason = regexp.MustCompile(
 	`^\{"decision_type":"reject","rejection_reason":"([^"\\]|\\.)+"\}$`)
 
-// ConfirmationSummary summarizes a reply to ADK or to kagent's Python runtimes as "approved", "rejected" or
+// ConfirmationSummary summarizes a reply to ADK or to kagent 0.10 as "approved", "rejected" or
 // "rejected: REASON". data holds the reply's data parts, separated by spaces. It returns "" if the parts contain
 // anything else, or if their decisions differ.
 func ConfirmationSummary(data string) string {
@@ -41,17 +42,14 @@ func kagentSummary(data string) string {
 
 func adkSummary(data string) string {
 	var summary string
-	for part := range strings.SplitSeq(data, " ") {
-		match := adkResponse.FindStringSubmatch(part)
+	for data != "" {
+		match := adkResponse.FindStringSubmatch(data)
 		if match == nil {
 			return ""
 		}
+		data = data[len(match[0]):]
 
-		decision := "rejected"
-		if match[1] == "true" {
-			decision = "approved"
-		}
-
+		decision := describeADKResponse(gjson.Get(match[1], "response"))
 		if summary != "" && summary != decision {
 			return ""
 		}
@@ -59,4 +57,14 @@ func adkSummary(data string) string {
 	}
 
 	return summary
+}
+
+func describeADKResponse(response gjson.Result) string {
+	if response.Get("confirmed").Bool() {
+		return "approved"
+	}
+	if reason := response.Get("payload.rejection_reason").Str; reason != "" {
+		return "rejected: " + reason
+	}
+	return "rejected"
 }

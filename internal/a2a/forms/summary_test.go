@@ -27,6 +27,16 @@ func TestOnlyAPlainConfirmationIsDescribedInWords(t *testing.T) {
 		"an approval with a payload has none": {data: start + `true,"payload":{"amount":900}}}`},
 		"an empty reply has none":             {data: ""},
 
+		"a subagent's approval has a summary": {
+			data: start + `true,"payload":{"context_id":"c","task_id":"t"}}}`,
+			want: "approved",
+		},
+		"a rejection keeps the reason in its payload": {
+			data: start + `false,"payload":{"rejection_reason":"Too late"}}} ` +
+				start + `false,"payload":{"rejection_reason":"Too late"}}}`,
+			want: "rejected: Too late",
+		},
+
 		"kagent's approval has a summary":  {data: `{"decision_type":"approve"}`, want: "approved"},
 		"kagent's rejection has a summary": {data: `{"decision_type":"reject"}`, want: "rejected"},
 		"kagent's rejection keeps its reason": {

@@ -280,6 +280,9 @@ func (q *Question) Build(a forms.Answer, d v1alpha1.Delegation) (_ *v1alpha1.Del
 	if err != nil {
 		return nil, err
 	}
+	if forms.ApprovesNewestCall(d.Spec.Message) && record.HasInheritedQuestion(q.Delegation) {
+		return nil, forms.ErrInheritedQuestion
+	}
 
 	d.Name = q.freeName
 	d.Spec.AgentRef = q.Delegation.Spec.AgentRef

@@ -266,6 +266,60 @@ func TestLookupCancelsNoFollowUpThatRepeatsTheMessage(t *testing.T) {
 	}
 }
 
+// kagent-langgraph 0.10 applies a decision to the newest call of the context, which another job may have made while
+// this one was deleted.
+func TestInheritedQuestionCannotBeApprovedWithoutNamingItsCall(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.StartManager()
+	url := startRPCAgent(t, "0.3", (&unnamedCallsAgent{}).respond)
+	job := orphan(s.Delegation("job")).MessageID("m-1")
+	s.Create(s.RemoteAgent(url).Build(), job.Build())
+	deleted := s.AwaitPhase("job", v1alpha1.PhaseInputRequired)
+	s.Delete(deleted)
+	s.AwaitGone(deleted)
+	s.Create(job.Build())
+	s.AwaitPhase("job", v1alpha1.PhaseInputRequired)
+
+	t.Log("The plugin and the manager refuse an approval")
+	if ran := s.Plugin("", "reply", "job", "--approve"); ran.Code == 0 || !strings.Contains(ran.Output, "inherited") {
+		t.Errorf("the plugin exited with %d; want it to refuse the inherited question:\n%s", ran.Code, ran.Output)
+	}
+	s.Create(s.Reply("approval", "job", "approve").Build())
+	s.AwaitReason("approval", v1alpha1.ReasonRejected, "inherited from a deleted job", "repeats what ran before")
+
+	t.Log("A rejection is sent")
+	s.Create(s.Reply("rejection", "job", "reject").Build())
+	s.AwaitPhase("rejection", v1alpha1.PhaseCompleted)
+
+	t.Log("The next question is the job's own")
+	s.AwaitQuestion("job", 2)
+	s.Create(s.Reply("second-approval", "job", "approve").Build())
+	s.AwaitPhase("second-approval", v1alpha1.PhaseCompleted)
+}
+
+// unnamedCallsAgent has one task, which asks for an approval after each message, as kagent-langgraph does.
+type unnamedCallsAgent struct {
+	mu        sync.Mutex
+	contextID string
+	history   []string
+}
+
+func (a *unnamedCallsAgent) respond(method string, params gjson.Result) string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	if method == "message/send" {
+		a.contextID = params.Get("message.contextId").Str
+		a.history = append(a.history, params.Get("message").Raw)
+	}
+
+	question := fmt.Sprintf(`{"messageId":"q-%[1]d","role":"agent","parts":[{"metadata":{"kagent_type":"function_call"},
+		"data":{"id":"c-%[1]d","name":"adk_request_confirmation","args":{"originalFunctionCall":{"name":"refund"}}}}]}`, len(a.history))
+	return fmt.Sprintf(`"result":{"id":"t-1","contextId":%q,"history":[%s],"status":{"state":"input-required","message":%s}}`,
+		a.contextID, strings.Join(a.history, ","), question)
+}
+
 // requireLeadingArtifacts checks the first names in status.artifacts, and that the first one is the main result.
 func requireLeadingArtifacts(t *testing.T, d *v1alpha1.Delegation, want []string) {
 	t.Helper()
