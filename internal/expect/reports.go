@@ -115,10 +115,17 @@ func readReport(report wire.ToolReport) toolResult {
 
 // removeWrappers returns the value inside the wrappers of MCP and ADK, and whether MCP marks it as an error.
 func removeWrappers(value gjson.Result) (inner gjson.Result, isError bool) {
-	members, count := findMembers(value, "result", "isError")
-	if marker := members[1]; marker.IsBool() {
+	members, count := findMembers(value, "result", "isError", "output")
+	marker, output := members[1], members[2]
+
+	if marker.IsBool() {
 		isError = marker.Bool()
 		value = unwrapMCP(value)
+		members, count = findMembers(value, "result")
+	} else if count == 1 && output.Exists() {
+		// ADK for Go 2.1, and thus the Go runtime of kagent 0.10, has put an MCP tool's structured content or text here.
+		// It reports an error without this wrapper.
+		value = output
 		members, count = findMembers(value, "result")
 	}
 
