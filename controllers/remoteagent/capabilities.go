@@ -57,9 +57,9 @@ func limitations(
 
 	switch {
 	case mode == v1alpha1.UpdatesSubscribe:
-	case !agentclient.HasSafeStreams(endpoint):
+	case !agentclient.HasSafeStreams(endpoint, card):
 		add(v1alpha1.LimitationNoStreaming, "the operator polls tasks, because a stream can corrupt them at some "+
-			"agents that use A2A 0.3")
+			"agents that use or prefer A2A 0.3")
 	case card == nil || !card.Streaming:
 		add(v1alpha1.LimitationNoStreaming, "no card declares capabilities.streaming, so the operator polls tasks. "+
 			"If the agent can stream, set spec.updates.mode to Subscribe")

@@ -81,6 +81,16 @@ func TestLimitations(t *testing.T) {
 			card:    &v1alpha1.CardStatus{Streaming: true, PushNotifications: true},
 			want:    []v1alpha1.LimitationReason{v1alpha1.LimitationNoTaskListing, v1alpha1.LimitationNoStreaming},
 		},
+		"a card that prefers A2A 0.3 rules out streaming over A2A 1.0 too": {
+			binding: "JSONRPC",
+			version: "1.0",
+			card: &v1alpha1.CardStatus{
+				Interfaces:        []v1alpha1.CardInterface{{ProtocolVersion: "0.3"}, {ProtocolVersion: "1.0"}},
+				Streaming:         true,
+				PushNotifications: true,
+			},
+			want: []v1alpha1.LimitationReason{v1alpha1.LimitationNoStreaming},
+		},
 		"A2A 0.3 without a card has the limitations of both": {
 			binding: "JSONRPC",
 			version: "0.3",

@@ -211,8 +211,8 @@ func TestPublishedCardKeys(t *testing.T) {
 }
 
 func TestCardSupplementsInterfaces(t *testing.T) {
-	card := fmt.Sprintf(`{"name":"Payroll","url":"wss://payroll.internal","capabilities":{"streaming":true,"extensions":[{"uri":%q}]}}`,
-		v1alpha1.DeduplicationExtensionURI)
+	card := fmt.Sprintf(`{"name":"Payroll","url":"wss://payroll.internal","protocolVersion":"1.0",`+
+		`"capabilities":{"streaming":true,"extensions":[{"uri":%q}]}}`, v1alpha1.DeduplicationExtensionURI)
 	server := newCardServer(t)
 	d := newDiscoverer(t, server, "")
 	d.agent.Spec.Verification = nil

@@ -251,7 +251,7 @@ func usesStreams(ra *v1alpha1.RemoteAgent) bool {
 		return false
 	default:
 		offered := ra.Status.Card != nil && ra.Status.Card.Streaming
-		return offered && ra.Status.Endpoint != nil && agentclient.HasSafeStreams(*ra.Status.Endpoint)
+		return offered && ra.Status.Endpoint != nil && agentclient.HasSafeStreams(*ra.Status.Endpoint, ra.Status.Card)
 	}
 }
 

@@ -203,8 +203,19 @@ func CanListTasks(iface v1alpha1.AgentInterface) bool {
 // HasSafeStreams reports whether a subscription leaves an interface's tasks unharmed. Over A2A 0.3 it may not: the
 // Python SDK 0.3 stores each event twice, and hangs the task if the subscriber leaves. Five streams can freeze the Java
 // SDK 0.3.3.
-func HasSafeStreams(iface v1alpha1.AgentInterface) bool {
-	return usesCurrentVersion(iface)
+//
+// The same holds for every interface of a card that prefers A2A 0.3, because it may belong to a gateway to such an
+// agent. Behind the controller of kagent 0.10, a subscription can make the Python runtime lose the end of a task.
+// card is nil if none has been read.
+func HasSafeStreams(iface v1alpha1.AgentInterface, card *v1alpha1.CardStatus) bool {
+	return usesCurrentVersion(iface) && !prefersLegacyVersion(card)
+}
+
+func prefersLegacyVersion(card *v1alpha1.CardStatus) bool {
+	if card == nil || len(card.Interfaces) == 0 {
+		return false
+	}
+	return NormalizeVersion(card.Interfaces[0].ProtocolVersion) == legacyVersion
 }
 
 func usesCurrentVersion(iface v1alpha1.AgentInterface) bool {

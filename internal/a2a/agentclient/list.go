@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -103,6 +104,10 @@ func (c *Client) listPage(
 			result = c.callWithHistory(list)
 		}
 
+		if reportsUnknownContext(result, params.ContextID) {
+			result = wire.Result{Outcome: wire.Accepted}
+		}
+
 		smallest := int(step) == len(pageSizes)-1
 		if result.Code != wire.CodeResponseTooLarge || smallest {
 			result = markLookupUnsupported(result)
@@ -111,6 +116,13 @@ func (c *Client) listPage(
 		}
 		c.pageSizeIndex.Store(step + 1)
 	}
+}
+
+// reportsUnknownContext reports whether an InternalError only means that the listed context doesn't exist, and thus has
+// no tasks. The controller of kagent 0.10 responds that way until the context has received its first message.
+func reportsUnknownContext(result wire.Result, contextID string) bool {
+	namesContext := strings.HasSuffix(result.Detail, "session "+contextID+": record not found")
+	return namesContext && result.Code == wire.CodeInternalError
 }
 
 // observeListing remembers whether the agent refuses to list its tasks.

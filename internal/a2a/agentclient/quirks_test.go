@@ -17,7 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
-// These tests cover the workarounds that the client takes part in. Package decode has the others, and the recordings.
+// These tests cover the workarounds that the client takes part in. Package decode has the others, and most recordings.
 
 func TestLangGraphGetsAllTextsInOnePart(t *testing.T) {
 	card := mustDecodeCard(t, recording(t, "langgraph-0.16-card"))

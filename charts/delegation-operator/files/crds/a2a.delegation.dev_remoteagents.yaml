@@ -854,9 +854,9 @@ spec:
                   mode:
                     description: |-
                       mode specifies how the operator learns about a change before the next regular poll.
-                      Auto uses streams and push notifications if the card offers them, but no streams over A2A 0.3, where they corrupt
-                      the tasks of some agents. Subscribe always uses streams. Push uses push notifications, even without a card.
-                      Poll uses neither.
+                      Auto uses streams and push notifications if the card offers them. It uses no streams if the endpoint or the
+                      card's first interface has A2A 0.3, because they corrupt the tasks of some such agents.
+                      Subscribe always uses streams. Push uses push notifications, even without a card. Poll uses neither.
                       The default is Auto.
                     enum:
                     - Auto
