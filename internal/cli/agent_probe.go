@@ -79,7 +79,7 @@ func (t *probeCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	if warning := trial.Warning(); warning != "" {
+	for _, warning := range trial.Warnings() {
 		t.note("warning: %s", warning)
 	}
 	return t.report(ctx, ra, trial.Verdict())

@@ -27,6 +27,8 @@ type evidence struct {
 	// Each is zero if the call wasn't made.
 	first, second, poll, lookup wire.Result
 	secondTook                  time.Duration
+	// unusedListing is the response to ListTasks for a context that doesn't exist. It is zero if the call wasn't made.
+	unusedListing wire.Result
 	// shownOnce is how often the task's history had the message before the second attempt. VoltAgent stores it twice.
 	shownOnce int
 	// canList is true if the protocol has ListTasks.

@@ -11,6 +11,7 @@ package probe
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -109,6 +110,7 @@ func (t *Trial) Run(ctx context.Context, client *agentclient.Client) error {
 	}
 	if t.canList {
 		t.lookUp(ctx)
+		t.listUnusedContext(ctx)
 	}
 
 	t.replies = finding{unclear, "not tested, since first messages aren't known to be deduplicated"}
@@ -146,9 +148,14 @@ func (t *Trial) requirePolling() error {
 	return errors.New("the agent accepted the message, but its task can't be polled: " + screen.CallResult(t.poll))
 }
 
-// Warning reports that the harmless task has failed, and is empty otherwise. A failure is no error, since the agent
-// may need other input.
-func (t *Trial) Warning() string {
+// Warnings describe the problems that may affect only some jobs, and therefore don't fail the trial.
+func (t *Trial) Warnings() []string {
+	warnings := []string{t.taskWarning(), t.unusedContextWarning()}
+	return slices.DeleteFunc(warnings, func(warning string) bool { return warning == "" })
+}
+
+// taskWarning reports that the harmless task has failed, and is empty otherwise. The agent may need other input.
+func (t *Trial) taskWarning() string {
 	started := t.harmlessTask()
 	if started == nil {
 		return ""
@@ -164,6 +171,17 @@ func (t *Trial) Warning() string {
 		warning += ". The agent said: " + screen.Line(task.Message, quoteColumns)
 	}
 	return warning
+}
+
+// unusedContextWarning reports that the agent has failed to list an unused context, and is empty otherwise. A refusal
+// is no failure, because the operator then sends the job anyway.
+func (t *Trial) unusedContextWarning() string {
+	harmless := []wire.Outcome{"", wire.Absent, wire.Refused}
+	if t.isListingRefused() || slices.Contains(harmless, t.unusedListing.Outcome) {
+		return ""
+	}
+	return "a job with a messageId would stay Pending, because the agent fails to list a context that doesn't " +
+		"exist yet: " + screen.CallResult(t.unusedListing)
 }
 
 // sendFirstCopy sends the harmless message. If the agent doesn't accept the contextId, it starts over without one.
@@ -237,4 +255,18 @@ func (t *Trial) lookUp(ctx context.Context) {
 		t.lookup = t.call(ctx, func(ctx context.Context) wire.Result { return t.client.FindTask(ctx, query) })
 		return t.lookup.Outcome != wire.Absent || len(t.tasks) == 0, nil
 	})
+}
+
+// listUnusedContext searches a context that doesn't exist yet, as the operator does before it sends a job with a
+// messageId. It makes no call if the operator wouldn't.
+func (t *Trial) listUnusedContext(ctx context.Context) {
+	contract := t.agent.Spec.Contract
+	choosesContexts := t.contextID != "" && contract.ContextID != v1alpha1.ContextIDServer
+	if !choosesContexts || contract.TaskLookup.Mode == v1alpha1.LookupNone {
+		return
+	}
+
+	messageID := uuid.NewString()
+	query := wire.Query{MessageID: messageID, ContextID: record.GenerateContextID(t.agent.Namespace, messageID)}
+	t.unusedListing = t.call(ctx, func(ctx context.Context) wire.Result { return t.client.FindTask(ctx, query) })
 }
