@@ -145,8 +145,10 @@ type agent struct {
 	dial    dialFunc
 	// adjustTask lets a new task deviate from its script. It may be nil, and must be set before register is called.
 	adjustTask func(*task)
+	// sibling is the agent that shares this one's tasks, or nil. Both then have the same mutex.
+	sibling *agent
 
-	mu      sync.Mutex
+	mu      *sync.Mutex
 	gateway gateway
 	tasks   []*task
 	// openJobs counts the messages of jobs that await their response.
@@ -165,7 +167,7 @@ type agent struct {
 
 // startAgent starts an agent. The operator learns of it when register creates its RemoteAgent.
 func (w *world) startAgent(namespace, name string, traits traits) *agent {
-	a := &agent{traits: traits, w: w, key: objectKey{remoteAgents, namespace, name}}
+	a := &agent{traits: traits, w: w, key: objectKey{remoteAgents, namespace, name}, mu: &sync.Mutex{}}
 	a.dial = pipe.Serve(w.t, a)
 	w.log(name, "starts with %s", traits)
 
@@ -361,7 +363,7 @@ func (a *agent) handleCancelTask(c call) (result any, code int) {
 }
 
 func (a *agent) tasksVisibleTo(c call) []*task {
-	return slices.DeleteFunc(slices.Clone(a.tasks), func(t *task) bool {
+	return slices.DeleteFunc(a.storedTasks(), func(t *task) bool {
 		return !t.isVisibleAt(time.Now()) || t.session != c.session
 	})
 }
@@ -407,7 +409,7 @@ func (a *agent) startTask(c call) *task {
 // findOriginal returns the task that the agent remembers for the messageId of a call, or nil if there is none.
 func (a *agent) findOriginal(c call) *task {
 	messageID := c.subject()
-	for _, t := range a.tasks {
+	for _, t := range a.storedTasks() {
 		isSameMessage := t.messageID == messageID && t.session == c.session
 		if isSameMessage && t.forgottenAt.IsZero() {
 			return t
@@ -471,6 +473,10 @@ func (a *agent) acceptReply(t *task, message gjson.Result) (code int) {
 // caller hangs up.
 func (a *agent) awaitTask(ctx context.Context, id string) (member string, _ loss) {
 	hasID := func(t *task) bool { return t.id == id }
+
+	if len(a.listTasks(hasID)) == 0 {
+		return a.sibling.awaitTask(ctx, id)
+	}
 
 	t := a.listTasks(hasID)[0]
 	select {

@@ -41,8 +41,10 @@
 //	ratelimit_test.go     scenarios in which a gateway limits the requests
 //	breaker_test.go       scenarios in which an agent or a job keeps failing
 //	errors_test.go        scenarios in which a message gets an error response
-//	rename_test.go        scenarios in which a GitOps tool renames a job
+//	rename_test.go        scenarios in which a GitOps tool renames a job or its RemoteAgent
 //	receipts_test.go      scenarios in which a deleted job is applied again
+//	siblings_test.go      scenarios and habits in which two agents share their tasks, and their oracle
+//	author_test.go        scenarios in which nobody could answer a job
 //	recovery_test.go      scenarios in which little shows what became of a message
 //	forms_test.go         scenarios in which a manifest answers a form in words, and their oracle
 //	verdicts_test.go      scenarios in which a job expects evidence, or its results are confidential

@@ -45,7 +45,7 @@ func needsMoreSchedules(played int, elapsed time.Duration) bool {
 // stormTime is how long faults may begin, and users may start work.
 const stormTime = 3 * time.Minute
 
-// inventSchedule lets up to three teams work with up to two agents, on an ordinary day or while things go wrong.
+// inventSchedule lets up to three teams work with up to three agents, on an ordinary day or while things go wrong.
 func inventSchedule(w *world) {
 	d := w.newDice("schedule")
 	isOrdinaryDay := d.chance(30)
@@ -59,6 +59,9 @@ func inventSchedule(w *world) {
 	agents := []*agent{w.startAgent(platform, "shared", shared)}
 	if d.chance(25) {
 		agents = append(agents, w.startAgent(travel, "own", inventTraits(d)))
+	}
+	if w.newDice("sibling").chance(25) {
+		agents = append(agents, agents[0].startSibling())
 	}
 	for _, a := range agents {
 		w.after(pick(d, 0, 0, d.between(0, time.Minute)), func() { a.register() })
@@ -108,6 +111,9 @@ func (w *world) planTeams(d dice, agents []*agent, hasStorm bool) {
 			habit := pick(t.dice, habits...)
 			if t.agent.mayForget() && w.newDice("crash", i).chance(15) {
 				habit = team.surviveCrashes
+			}
+			if d := w.newDice("sibling", i); t.agent.sibling != nil && d.chance(50) {
+				habit = pick(d, team.sendEventToSiblings, team.shareContextWithSibling)
 			}
 			habit(t)
 		})

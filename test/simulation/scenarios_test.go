@@ -49,6 +49,7 @@ func TestCrashDuringTheStartDoesNotStopTheClock(t *testing.T) {
 
 func shortScenarios() map[string]func(*world) {
 	return mergeScenarios(
+		authorScenarios,
 		backfillScenarios,
 		breakerScenarios,
 		cardScenarios,
@@ -67,6 +68,7 @@ func shortScenarios() map[string]func(*world) {
 		replicaScenarios,
 		rollbackScenarios,
 		sendScenarios,
+		siblingScenarios,
 		summaryScenarios,
 		toolScenarios(),
 		verdictScenarios(),

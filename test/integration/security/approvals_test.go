@@ -290,10 +290,9 @@ func TestPreventSelfApprovalSendsOnlyAColleaguesReply(t *testing.T) {
 	b.create(b.mallory, b.payment("own", "mallory"))
 	b.create(b.mallory, b.payment("anonymous", ""))
 
-	for _, job := range []string{"own", "anonymous"} {
-		b.create(b.mallory, b.approval(job+"-reply", job, "mallory"))
-		b.AwaitReason(job+"-reply", v1alpha1.ReasonSelfApproval)
-	}
+	b.create(b.mallory, b.approval("own-reply", "own", "mallory"))
+	b.AwaitReason("own-reply", v1alpha1.ReasonSelfApproval)
+	b.AwaitReason("anonymous", v1alpha1.ReasonInvalidSpec)
 
 	const refusal = "spec.author has to be"
 	checkOutcomes(t, map[string]outcome{
