@@ -199,6 +199,9 @@ func (d *draft) buildRun(ctx context.Context) (*v1alpha1.Delegation, error) {
 		return nil, fmt.Errorf("--from-schedule: %s; correct it with %s", source.DecodeError,
 			d.prompt.Kubectl("edit delegationschedule", source.Namespace, source.Name))
 	}
+	if err := d.checkTemplateAuthor(ctx, source); err != nil {
+		return nil, err
+	}
 
 	if d.missedTime == "" {
 		d.warnOfOverlap(source, d.Name)
@@ -215,6 +218,24 @@ func (d *draft) buildRun(ctx context.Context) (*v1alpha1.Delegation, error) {
 	// Treat the run's messageId like one from --message-id, so that submit keeps it.
 	d.Spec.MessageID = run.Spec.MessageID
 	return run, nil
+}
+
+// checkTemplateAuthor refuses a schedule whose own runs would stall for lack of an author. The new run has its creator
+// as its author, so its success would hide that.
+func (d *draft) checkTemplateAuthor(ctx context.Context, source *v1alpha1.DelegationSchedule) error {
+	if source.Spec.Template.Spec.Author != "" {
+		return nil
+	}
+
+	agent := &v1alpha1.RemoteAgent{}
+	isReadable := d.client.Get(ctx, source.AgentKey(), agent) == nil // users of a shared agent may not read it
+	if !isReadable || !agent.Spec.PreventSelfApproval {
+		return nil
+	}
+
+	return fmt.Errorf("--from-schedule: RemoteAgent %s has preventSelfApproval, so the runs of %s need an author; "+
+		"set spec.template.spec.author with %s", agent.Name, source.Name,
+		d.prompt.Kubectl("edit delegationschedule", source.Namespace, source.Name))
 }
 
 // warnOfOverlap warns if a new run would start beside another, although its schedule doesn't allow that.

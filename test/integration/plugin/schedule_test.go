@@ -60,3 +60,19 @@ func TestManualRunCountsAsARunOfItsSchedule(t *testing.T) {
 		assert.Contains(t, "the output", s.Kubectl("get", "dls", "-o", "wide"), "-02-29T00:00:00+05:30")
 	})
 }
+
+func TestRunNeedsTheTemplatesAuthorIfItsAgentPreventsSelfApproval(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := s.RemoteAgent("https://agent.example").Build()
+	agent.Spec.PreventSelfApproval = true
+	s.Create(agent, s.Schedule("@daily", s.Question("nightly").Build()))
+
+	requireOutput(t, s, "create now --from-schedule nightly", exitError, "set spec.template.spec.author")
+
+	s.Kubectl("patch", "dls", "nightly", "--type=merge", "-p", `{"spec":{"template":{"spec":{"author":"owner"}}}}`)
+	requireOutput(t, s, "create now --from-schedule nightly", exitSuccess, "now created")
+	if author := s.Get("now").Spec.Author; author == "" || author == "owner" {
+		t.Errorf("the run's author is %q, want its creator", author)
+	}
+}
