@@ -58,7 +58,8 @@ func needsApproverForDone(d *v1alpha1.Delegation, permitted []jobAction) bool {
 // availableActions returns the actions that the job's state allows.
 func availableActions(d *v1alpha1.Delegation) []jobAction {
 	finished := record.IsFinished(d)
-	if finished && record.CanRetry(d) && !state.IsDeclined(d) {
+	mayRetry := record.CanRetry(d) && !state.IsDeclined(d) && !state.HasUsedMessageID(d)
+	if finished && mayRetry {
 		return failureActions(d)
 	}
 

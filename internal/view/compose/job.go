@@ -163,6 +163,8 @@ func (r Retry) explainMissingForce(d *v1alpha1.Delegation) error {
 	switch {
 	case state.IsDeclined(d):
 		return fmt.Errorf("%s isn't retried, because a reply has rejected it. To start it over anyway: %s", d.Name, force)
+	case state.HasUsedMessageID(d):
+		return fmt.Errorf("%w. For the remedy, see %s", refusal, r.Prompt.Command("describe", d))
 	case state.HasLostTask(d):
 		download := state.NextStep(r.Prompt, d, nil).Command
 		return fmt.Errorf("%w. Before you add --force, ask the agent for the task again: %s", refusal, download)

@@ -26,5 +26,6 @@ func Receipt(r *v1alpha1.DelegationReceipt, now time.Time) string {
 		{"Outcome", outcome},
 	})
 
-	return facts + "\nA job with this agent and messageId continues from the receipt. For new work, use a new messageId.\n"
+	return facts + "\nA job with this messageId continues from the receipt, unless it is for another agent.\n" +
+		"For new work, use a new messageId.\n"
 }

@@ -180,15 +180,15 @@ func isObsoleteReply(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) bool {
 	return job != nil && record.IsFinished(job) && NeedsCorrection(d)
 }
 
-// isContextBlocked reports whether d waits for its context, although no unfinished job can be ahead of it. The context
-// then has a task that the operator doesn't track, which may never end.
+// isContextBlocked reports whether d waits for its context, although no unfinished job can be ahead of it, at any
+// agent. The context then has a task that the operator doesn't track, which may never end.
 func isContextBlocked(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) bool {
 	if d.Status.Reason() != v1alpha1.ReasonWaitingForContext || isStopping(d) {
 		return false
 	}
 
 	return !slices.ContainsFunc(all, func(other *v1alpha1.Delegation) bool {
-		if other.AgentKey() != d.AgentKey() || record.IsFinished(other) {
+		if record.IsFinished(other) {
 			return false
 		}
 		return MayBeAtAgent(other) || CompareAge(other, d) < 0

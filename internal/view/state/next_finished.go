@@ -68,13 +68,19 @@ func HasLostTask(job *v1alpha1.Delegation) bool {
 	return job.Status.Reason() == v1alpha1.ReasonTaskNotFound && job.Status.TaskID != ""
 }
 
+// HasUsedMessageID reports whether a job was rejected because its messageId is in use. A retry is no remedy, since it
+// would use the same id.
+func HasUsedMessageID(job *v1alpha1.Delegation) bool {
+	return job.Status.Reason() == v1alpha1.ReasonMessageIDInUse
+}
+
 // failureStep returns the step for a job that ended without completing.
 func (p Prompt) failureStep(job *v1alpha1.Delegation) Step {
 	if isStopping(job) || IsDeclined(job) {
 		return Step{}
 	}
 
-	if job.Status.Reason() == v1alpha1.ReasonMessageIDInUse {
+	if HasUsedMessageID(job) {
 		return p.messageIDStep(job)
 	}
 	if !record.CanRetry(job) {
@@ -127,11 +133,11 @@ func OverruleStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) 
 	return Step{"Check whether the work was done. If it was, mark the job as done", p.Command("resolve", job) + " --done"}
 }
 
-// messageIDStep suggests a new job only if the messageId is known to belong to a different message. A retry would reuse
-// that id.
+// messageIDStep suggests a new job only if the messageId is known to belong to a different message.
 func (p Prompt) messageIDStep(job *v1alpha1.Delegation) Step {
 	if job.Status.Delivery.LastError.Code != wire.CodeDigestMismatch {
-		return Step{Advice: "Check the job that has used this messageId. Sending its message again would repeat the work"}
+		return Step{Advice: "Check the job that has used this messageId. Another agent needs an id of its own, " +
+			"but at the same agent a new id would repeat the work"}
 	}
 
 	const advice = "If the changed message is needed too, run it as a new job, which may repeat the earlier work"

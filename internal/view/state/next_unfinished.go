@@ -59,7 +59,7 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	case v1alpha1.ReasonInputChanged:
 		return p.endStep(d, "If you can't restore the input")
 	case v1alpha1.ReasonInvalidSpec:
-		return p.endStep(d, "If you can't correct the cause")
+		return p.invalidSpecStep(d)
 	case v1alpha1.ReasonJournalInvalid:
 		return p.journalStep(d)
 	}
@@ -68,6 +68,19 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 		return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
 	}
 	return p.watchStep(d)
+}
+
+// invalidSpecStep replaces a job that needs an author, because spec.author can't be added.
+func (p Prompt) invalidSpecStep(d *v1alpha1.Delegation) Step {
+	if d.Status.Delivery.Internal.WaitsFor != v1alpha1.WaitsForAuthor {
+		return p.endStep(d, "If you can't correct the cause")
+	}
+
+	deletion := p.Kubectl("delete delegation", d.Namespace, d.Name)
+	if d.Labels[v1alpha1.ScheduleLabel] != "" {
+		return Step{"Set the schedule's template.spec.author, and then delete this run", deletion}
+	}
+	return Step{"Delete the job, and then apply it again with spec.author", deletion}
 }
 
 // cancelingStep suggests abandoning only while the agent doesn't respond, because that leaves the task running.

@@ -170,7 +170,7 @@ func TestRetryOfAllFailedJobsRepeatsNoWorkAfterARestore(t *testing.T) {
 
 	expectNoRetries := func() {
 		t.Helper()
-		expectOutput(t, s, "retry -l batch=7 --failed", exitError, "MessageIDInUse", "kubectl delegation retry duplicate --force")
+		expectOutput(t, s, "retry -l batch=7 --failed", exitError, "MessageIDInUse", "kubectl delegation describe duplicate")
 		expectOutput(t, s, "watch", exitFailed, "1 of 3 did not complete")
 		assert.Equal(t, "retry requests", s.Kubectl("get", "dlg", "-o", "jsonpath={.items[*].spec.retryRequest}"), "")
 	}
