@@ -11,8 +11,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// This file cancels the extra tasks that an agent has created for a single message. The task that was bound first is
-// the one that stays.
+// This file cancels the extra tasks that an agent has created for a single message, typically because a gateway has
+// retried the request. The task that was bound first is the one that stays.
 
 // maxDuplicates is the maximum length of status.delivery.duplicates.
 const maxDuplicates = 100

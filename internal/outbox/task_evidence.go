@@ -15,7 +15,8 @@ import (
 )
 
 // This file weighs the evidence of a job's work once its task has ended. The response is gone after the reconcile, so
-// the conclusion is kept in status.delivery.lastError, from which later decisions read it.
+// the conclusion is kept in status.delivery.lastError, from which later decisions read it. The journal doesn't record
+// the conclusion, so the task is checked again after a restore without the status.
 //
 //	the task   the evidence                                       the reason
 //	completes  meets spec.expect                                  Completed

@@ -14,8 +14,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file retries a failed job within the same Delegation. A retry begins with a single journal write. The status is
-// reset in a second write, and from there the message takes the same path as a new one.
+// This file retries a failed job within the same Delegation. A retry begins with a single journal write, which also
+// records the user's request, so that a request takes effect only once even if a restore drops the status. The status
+// is reset in a second write, and from there the message takes the same path as a new one.
 
 // maxRetryHistory is the maximum length of status.retryHistory. The oldest entries are dropped first.
 const maxRetryHistory = 100

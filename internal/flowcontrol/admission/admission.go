@@ -29,7 +29,8 @@ type Limits struct {
 	Tasks int
 	// Sends is the number of places for open sends.
 	Sends int
-	// DefaultSends is true if the RemoteAgent doesn't declare Sends. A namespace without an open send may then exceed it.
+	// DefaultSends is true if the RemoteAgent doesn't declare Sends. A namespace without an open send may then exceed it,
+	// so that one tenant's hanging sends block no other tenant.
 	DefaultSends bool
 }
 
