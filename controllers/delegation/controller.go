@@ -5,7 +5,7 @@
 // next step, performs that step, and repeats until the step is to wait. All decisions are made in package outbox, and
 // all I/O happens here.
 //
-// Start with [Reconciler.Reconcile]. To follow a message, continue in calls.go, send.go and writes.go.
+// Start with [Reconciler.Reconcile].
 package delegation
 
 import (

@@ -1,10 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Command localcluster is a Kubernetes control plane in one binary. The name
-// it is called by decides what it is: etcd, kube-apiserver,
-// kube-controller-manager or kubectl. Most of the code of the four is the
-// same, so one binary is built faster and is smaller than four.
+// Command localcluster is a Kubernetes control plane in one binary. It runs as etcd, kube-apiserver,
+// kube-controller-manager or kubectl, depending on the name under which it is invoked. These programs share most of
+// their code, so one binary builds faster and is smaller than four.
 package main
 
 import (

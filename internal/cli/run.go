@@ -4,8 +4,8 @@
 // Package cli implements kubectl delegation. It reads and writes objects and leaves the sending to the operator.
 //
 // It builds on the packages in internal/view: state derives exit codes and next steps, screen formats output, and
-// compose builds jobs, replies and decisions. Its own subpackages know no commands or flags: probe tests an agent, and
-// portforward reaches a Service from outside the cluster.
+// compose builds jobs, replies and decisions. Its own subpackages don't depend on commands or flags: probe tests an
+// agent, and portforward reaches a Service from outside the cluster.
 package cli
 
 import (

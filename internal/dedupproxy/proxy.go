@@ -4,12 +4,11 @@
 // Package dedupproxy is a reverse proxy that makes an A2A agent safe to retry: a duplicate message returns the result
 // of the original and executes nothing.
 //
-// The proxy parses a request (request.go) and claims its message in the deduplication table (send.go). It forwards a
-// new message (forward.go), replays the outcome of a known one (replay.go), and looks up one that is in doubt
-// (recover.go). It also points agent cards (card.go) and redirects (urls.go) at itself. Everything else passes through
-// unchanged. The proxy works on raw JSON, which preserves unknown members.
+// The proxy claims each message in the deduplication table. It forwards a new message, replays the outcome of a known
+// one, and looks up one that is in doubt. It also rewrites agent cards and redirects, so that clients don't bypass it.
+// Everything else passes through unchanged. The proxy works on raw JSON, which preserves unknown members.
 //
-// As a sidecar, the proxy also keeps a terminating agent running until clients have fetched its results (drain.go).
+// As a sidecar, the proxy also keeps a terminating agent running until clients have fetched its results.
 package dedupproxy
 
 import (

@@ -1,9 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package expect reads the evidence of a job's work from what an agent has returned. [CountTools] lists what the tools
-// did, and [Check] compares the response with the job's spec.expect. The package does no I/O, and its cost is linear in
-// the size of the response.
+// Package expect checks an agent's response for evidence that a job's work was done. [CountTools] counts the calls of
+// each tool, and [Check] compares the response with the job's spec.expect. The package does no I/O, and its cost is
+// linear in the size of the response.
 package expect
 
 import (

@@ -15,8 +15,8 @@
 //
 // # Where a job can wait
 //
-// These are all the places, in the order in which a job reaches them. Only the admission queue orders the jobs. At the
-// others, namespaces are served round-robin, and urgent calls go first.
+// The table lists every wait, in the order in which a job reaches them. Only the admission queue determines the order
+// of the jobs. At the other waits, namespaces are served round-robin, and urgent calls go first.
 //
 //	it waits for      because                                        it is woken by
 //	a worker          its namespace uses its share of the workers    the end of a reconcile in that namespace
@@ -32,8 +32,12 @@
 //	a write permit    its namespace has too many writes in flight    the end of a write
 //	response memory   other large responses are being read           the storing of such a response
 //
-// For the last three, and for a rate token after its first call, the reconcile blocks. Otherwise it ends.
+// The last three waits block the reconcile, and so does the wait for a rate token once the reconcile has made a call.
+// Every other wait ends the reconcile, which frees its worker.
 //
-// A job that waits for a worker releases its call slot. It keeps its admission only at an unshared agent of its own
-// namespace.
+// A gap is a pause between the requests of one job. If the job's own lookups have exhausted a rate limit that the
+// RemoteAgent doesn't declare, the job pauses before it sends.
+//
+// A job that waits for a worker releases its call slot and its admission, so that other namespaces can use them. It
+// keeps its admission if no other namespace can use the agent.
 package flowcontrol

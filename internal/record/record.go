@@ -9,16 +9,6 @@
 // [Lifecycle] indicates whether the Delegation is finished, and [Delivery] what is known about its message.
 //
 // The package does no I/O and reads no clock.
-//
-//	record.go   the states; start here
-//	journal.go  the journal, and the token that authorizes a send
-//	repair.go   inferring a journal that was lost
-//	ids.go      messageIds, contextIds and sessions, and how they isolate namespaces
-//	resolve.go  whether a user's resolution applies
-//	retry.go    whether a job can be retried
-//	receipt.go  the part of the record that outlives a deleted job
-//	summary.go  the fields that remain available after the manager's cache has stripped a finished Delegation
-//	report.go   status reports, Events and status changes
 package record
 
 import (

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package retention decides which finished Delegations have to stay. The TTLs, the history limits of a schedule and the
-// plugin's prune command all follow it. It does no I/O.
+// Package retention decides which finished Delegations must not be deleted yet. The TTLs, the history limits of a
+// schedule and the plugin's prune command all respect that decision. The package does no I/O.
 package retention
 
 import (

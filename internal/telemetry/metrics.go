@@ -3,9 +3,9 @@
 
 // Package telemetry provides the manager's Prometheus metrics and OpenTelemetry traces. See docs/operate/metrics.md.
 //
-// Alerts are commonly routed by the "namespace" label, so it is the namespace of the object that a metric describes.
-// Job metrics identify the RemoteAgent by "agent_namespace" and "agent". Both are empty if it doesn't exist, because
-// Delegations can reference arbitrary names, which would make the cardinality unbounded.
+// The "namespace" label is the namespace of the object that a metric describes, because alerts are commonly routed by
+// that label. Job metrics identify the RemoteAgent by "agent_namespace" and "agent". Both are empty if the RemoteAgent
+// doesn't exist, because Delegations can reference arbitrary names, which would make the cardinality unbounded.
 package telemetry
 
 import (

@@ -1,9 +1,9 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package undecodable handles objects that have a DecodeError: the API server has stored a value that the Go type can't
-// hold. The decoded object lacks that field, so the controllers don't act on it. They only patch it, since an update
-// would erase the field.
+// Package undecodable handles objects that have a DecodeError, which means that the API server has stored a value that
+// the Go type can't hold. The decoded object lacks that field, so the controllers don't act on the object. They write
+// it only with patches, because an update would erase the field.
 package undecodable
 
 import (

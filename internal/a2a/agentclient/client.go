@@ -3,9 +3,8 @@
 
 // Package agentclient calls A2A agents.
 //
-// Each method of Client encodes a request (encode.go), sends it over HTTP or gRPC (exchange.go), classifies the
-// response (classify.go) and decodes its result (package decode). FetchCard and SelectInterface discover the endpoint
-// and the protocol of an agent.
+// Each method of [Client] makes a call over HTTP or gRPC, and returns what the response proves, together with its
+// decoded result. FetchCard and SelectInterface discover the endpoint and the protocol of an agent.
 //
 // Responses are parsed leniently but classified strictly: unless a response proves an outcome, it is Ambiguous.
 package agentclient

@@ -5,8 +5,8 @@
 //
 // The manager extracts the request from a question and stores it as a part, so that the question digest covers it. The
 // kubectl plugin and the web UI display that part and encode the user's answer in the format that the framework
-// expects. The manager does the same for a manifest that replies in words; see words.go. To support another framework,
-// see "Add an approval form" in docs/contributing/development.md.
+// expects. If a manifest replies in plain words, the manager encodes them in the same way. To support another
+// framework, see "Add an approval form" in docs/contributing/development.md.
 package forms
 
 import (

@@ -2,8 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package polls schedules the polls of open tasks. A task's poll interval grows while the task doesn't change. For a
-// running task it stops growing at five seconds, unless the agent has too many of them or has responded to a poll with
-// an error. Polls are subject to the agent's limits, like any other call.
+// running task, the interval is capped at five seconds, so that its result appears promptly. The cap is relaxed if the
+// agent has many running tasks, or has responded to a poll with an error. Polls are subject to the agent's limits, like
+// any other call.
 //
 // Stream events and push notifications are only hints that bring the next poll forward, so a forged, late or duplicate
 // hint costs at most a poll. The schedule isn't persisted: after a restart, every task is polled again.

@@ -4,8 +4,8 @@
 // Package probe tests how an agent treats a repeated message, for kubectl delegation agent probe. Its findings are
 // evidence, not a promise by the agent's owner.
 //
-// A [Trial] calls the agent and collects its responses. Its [Verdict] tells what the operator would do after a lost
-// response, and proposes fields for spec.contract. The package returns texts, and prints nothing.
+// A [Trial] calls the agent and collects its responses. Its [Verdict] describes what the operator would do after a lost
+// response, and proposes fields for spec.contract. The package only returns text; the caller prints it.
 package probe
 
 import (

@@ -4,17 +4,12 @@
 // Package admission decides which job starts next at each agent. Every job must be admitted before an attempt that may
 // start a task. Replies and replays need no admission.
 //
-// An agent has places for running tasks (maxActiveTasks) and for open sends (maxInFlight). An admitted job takes one of
-// each. After that, its journal and its status show what it uses, so a new manager counts the work of the old one.
+// An agent has a limited number of places for running tasks (maxActiveTasks) and for open sends (maxInFlight). An
+// admitted job takes one of each. Once the job has made an attempt, its usage is derived from its journal and its
+// status, so a new manager also counts the work that its predecessor started.
 //
-// Jobs without a place wait in one lane per namespace, and the lanes are served round-robin. A circuit breaker or a
-// pause after a 429 closes a lane for a while.
-//
-//	admission.go  admitting and releasing jobs; start here
-//	job.go        the order of the jobs in a lane
-//	queue.go      the lanes and the limits
-//	usage.go      counting the jobs that have started
-//	failures.go   the circuit breakers and the pauses
+// Jobs without a place wait in one lane per namespace, and the lanes are served round-robin. A lane admits no jobs
+// while its circuit breaker is open, or during the pause after a 429. Start with [Pool.Admit].
 package admission
 
 import (

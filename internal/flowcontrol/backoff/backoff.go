@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package backoff computes the delay before a retry. It keeps no state and reads no clock, so the pure decision can use
-// it. The backoffs of client-go and apimachinery keep their state in memory, and lose it at a restart.
+// Package backoff computes the delay before a retry. It keeps no state and reads no clock, so package outbox can use it
+// and remain pure. The backoffs of client-go and apimachinery keep their state in memory, and lose it at a restart.
 package backoff
 
 import (

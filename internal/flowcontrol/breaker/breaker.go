@@ -4,7 +4,8 @@
 // Package breaker implements the circuit breaker that holds jobs back from a failing agent. Each job that is sent to
 // such an agent may become Unknown, so without a breaker one outage could do that to a whole queue.
 //
-// A Breaker only has a state. Package admission keeps one for each namespace and agent, and decides which jobs start.
+// A Breaker only tracks its state, and blocks nothing itself. Package admission keeps one for each namespace and agent,
+// and decides which jobs start.
 package breaker
 
 import (

@@ -6,8 +6,9 @@
 // A [Limiter] has a fixed number of tokens. A [Caller] spends one on each request, and the token returns to the Limiter
 // a fixed time later.
 //
-// golang.org/x/time/rate doesn't fit, because it has no priorities and counts a token when it is granted. A message
-// gets its token before the journal write, so the next request would follow it too closely.
+// golang.org/x/time/rate doesn't fit, because it has no priorities and counts a token when it is granted, not when it
+// is spent. A message gets its token before the journal write. If that write is slow, the message and the next request
+// would reach the agent too close together.
 package ratelimit
 
 import (

@@ -3,7 +3,7 @@
 
 // Package cache configures the manager's informer cache, and reads Delegations from it.
 //
-// Finished Delegations accumulate, because a GitOps tool would send the message again if its Delegation were deleted,
+// The cache could grow very large. Finished Delegations accumulate, because a GitOps tool would recreate a deleted one,
 // and a tenant can make any object large. To bound its memory, the cache holds trimmed objects: it drops unused
 // metadata, large messages, and most fields of finished Delegations.
 //

@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package listaccess prevents a namespace in which listing is forbidden from blocking the informers of other
-// namespaces. Deleting a namespace also makes it forbidden, because its RoleBindings are deleted with it.
+// Package listaccess keeps informers working if they aren't allowed to list one of their namespaces. That also happens
+// when a namespace is deleted, because its RoleBindings are deleted with it.
 package listaccess
 
 import (

@@ -4,8 +4,8 @@
 // Package compose builds and writes what users enter in the CLI or the web UI: Delegations, replies,
 // decisions, cancellations and retry requests.
 //
-// To reply, call ReadQuestion, show the question and its warnings, then call its Check, Build and Create. All texts of
-// a question are the agent's. Clean or escape them before you show them.
+// To reply, call ReadQuestion, show the question and its warnings, then call its Check, Build and Create. All text in a
+// question comes from the agent and is untrusted, so clean or escape it before you show it.
 package compose
 
 import (

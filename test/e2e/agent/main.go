@@ -8,8 +8,8 @@
 //	/slow/DELAY    the same as /honest, but a message blocks for that long, such as 60s
 //	/bomb/FIELD    30 KB of gzip, which expand to millions of JSON values in error, metadata or parts
 //
-// The agent also does for the tests what needs the cluster's network: it receives notifications, reads pages and floods
-// servers. It has no authentication, so don't expose it.
+// The agent also performs the test actions that have to run inside the cluster's network: it receives notifications,
+// reads pages and floods servers. It has no authentication, so don't expose it.
 package main
 
 import (

@@ -3,8 +3,8 @@
 
 //go:build linux
 
-// Package proxy tests the deduplicating proxy as it runs in production: as processes, in front of an agent that does not
-// deduplicate, on tables that survive. The agent's ledger says how often a message was executed.
+// Package proxy tests the deduplicating proxy as it runs in production: as separate processes with durable tables, in
+// front of an agent that doesn't deduplicate. The agent's ledger records how often each message was executed.
 package proxy
 
 import (

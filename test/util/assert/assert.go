@@ -1,8 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package assert compares values and texts in tests. A failed check lets the test continue. In each function, what
-// names the value in the failure message.
+// Package assert compares values and texts in tests. A failed check lets the test continue. The parameter "what" of
+// each function names the value in the failure message.
 //
 // It imports nothing of this module, so that the tests of any package can use it.
 package assert

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package child has what tests and the local control plane need to run a server as a child process.
+// Package child helps tests and the local control plane run a server as a child process.
 package child
 
 import (

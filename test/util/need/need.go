@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package need checks what a test needs from its environment.
+// Package need checks that the environment provides a test's prerequisites.
 package need
 
 import (

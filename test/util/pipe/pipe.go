@@ -1,7 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package pipe serves HTTP in memory. While a goroutine waits for a socket, the time of testing/synctest stands still.
+// Package pipe serves HTTP in memory. Tests in virtual time can't use sockets, because the clock of testing/synctest
+// doesn't advance while a goroutine waits for one.
 package pipe
 
 import (

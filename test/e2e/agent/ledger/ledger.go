@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package ledger has what the agent of the end-to-end tests reports at /ledger.
+// Package ledger defines the data that the agent of the end-to-end tests serves at /ledger.
 package ledger
 
 import "time"
