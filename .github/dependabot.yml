@@ -12,28 +12,21 @@ updates:
   groups:
     github-actions: {patterns: ["*"]}
 - package-ecosystem: npm
-  directories: [/test/integration/web, /test/interop/*]
+  directories: [/test/integration/web]
   schedule: {interval: monthly}
   groups:
     npm: {patterns: ["*"]}
 
-# Each agent gets its own pull request, which the Frameworks workflow tests, so that one framework can't block the others.
+# The tracked agents are the Python examples, ADK, LangGraph, Strands and kagent. The others keep their pinned versions.
+# Each gets its own pull request, which the Frameworks workflow tests, so that one framework can't block the others.
 - package-ecosystem: npm
   directory: /examples/adk
   schedule: {interval: monthly}
   groups: {adk: {patterns: ["*"]}}
 - package-ecosystem: npm
-  directory: /examples/mastra
-  schedule: {interval: monthly}
-  groups: {mastra: {patterns: ["*"]}}
-- package-ecosystem: npm
   directory: /examples/strands
   schedule: {interval: monthly}
   groups: {strands: {patterns: ["*"]}}
-- package-ecosystem: npm
-  directory: /examples/voltagent
-  schedule: {interval: monthly}
-  groups: {voltagent: {patterns: ["*"]}}
 - package-ecosystem: uv
   directory: /examples/python
   schedule: {interval: monthly}
@@ -51,22 +44,6 @@ updates:
   schedule: {interval: monthly}
   groups: {adk-python: {patterns: ["*"]}}
 - package-ecosystem: uv
-  directory: /test/interop/python/ag2
-  schedule: {interval: monthly}
-  groups: {ag2: {patterns: ["*"]}}
-- package-ecosystem: uv
-  directory: /test/interop/python/agent-framework
-  schedule: {interval: monthly}
-  groups: {agent-framework: {patterns: ["*"]}}
-- package-ecosystem: uv
-  directory: /test/interop/python/agno
-  schedule: {interval: monthly}
-  groups: {agno: {patterns: ["*"]}}
-- package-ecosystem: uv
-  directory: /test/interop/python/crewai
-  schedule: {interval: monthly}
-  groups: {crewai: {patterns: ["*"]}}
-- package-ecosystem: uv
   directory: /test/interop/python/kagent-adk
   schedule: {interval: monthly}
   groups: {kagent-adk: {patterns: ["*"]}}
@@ -78,14 +55,6 @@ updates:
   directory: /test/interop/python/langgraph
   schedule: {interval: monthly}
   groups: {langgraph: {patterns: ["*"]}}
-- package-ecosystem: uv
-  directory: /test/interop/python/openai-agents
-  schedule: {interval: monthly}
-  groups: {openai-agents: {patterns: ["*"]}}
-- package-ecosystem: uv
-  directory: /test/interop/python/pydantic-ai
-  schedule: {interval: monthly}
-  groups: {pydantic-ai: {patterns: ["*"]}}
 - package-ecosystem: uv
   directory: /test/interop/python/strands-python
   schedule: {interval: monthly}

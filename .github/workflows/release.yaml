@@ -7,8 +7,19 @@ permissions:
 jobs:
   ci: # includes make audit
     uses: ./.github/workflows/ci.yaml
+  all-agents:
+    strategy:
+      fail-fast: false
+      matrix:
+        target:
+        - interop-frameworks INTEROP_FLAGS=
+        - interop-isolated
+        - interop-python INTEROP_FLAGS=
+    uses: ./.github/workflows/make.yaml
+    with:
+      target: ${{ matrix.target }}
   release:
-    needs: ci
+    needs: [ci, all-agents]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
