@@ -7,7 +7,7 @@ updates:
   groups:
     gomod: {patterns: ["*"]}
 - package-ecosystem: github-actions
-  directories: [/]
+  directories: [/, /.github/actions/*]
   schedule: {interval: monthly}
   groups:
     github-actions: {patterns: ["*"]}

@@ -7,7 +7,19 @@ on:
 permissions:
   contents: read
 jobs:
-  test:
+  # .ci/run covers these checks too, but takes much longer to report.
+  quick:
+    strategy:
+      fail-fast: false
+      matrix:
+        target:
+        - verify
+        - lint
+        - test CI=false # the short run, as on a contributor's machine
+    uses: ./.github/workflows/make.yaml
+    with:
+      target: ${{ matrix.target }}
+  full:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # .ci/run installs Debian packages.
@@ -26,6 +38,7 @@ jobs:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
     - run: git config --global --add safe.directory "$PWD"
+    - uses: ./.github/actions/go-cache
     - run: .ci/run
     - run: make audit
     - run: make cross-compile
@@ -51,7 +64,7 @@ jobs:
     - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
         go-version: "1.26"
-        cache: false
+        cache: true
     - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       with:
         micromamba-binary-path: /usr/local/bin/micromamba

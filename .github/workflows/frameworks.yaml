@@ -43,6 +43,10 @@ jobs:
         done
         echo "FRAMEWORKS=${changed[*]}" | tee -a "$GITHUB_ENV"
     - if: env.FRAMEWORKS != ''
+      uses: ./.github/actions/go-cache
+      with:
+        name: ${{ matrix.target }}
+    - if: env.FRAMEWORKS != ''
       run: |
         apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2
         make ${{ matrix.target }}

@@ -27,6 +27,9 @@ jobs:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
     - run: git config --global --add safe.directory "$PWD"
+    - uses: ./.github/actions/go-cache
+      with:
+        name: ${{ inputs.target }}
     - if: inputs.target == 'model'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends spin
     - if: inputs.target == 'test-argocd' || startsWith(inputs.target, 'interop-python')

@@ -1,3 +1,4 @@
+# These targets can find something new without a commit: the simulations get new seeds, and audit new advisories.
 name: Nightly
 on:
   schedule:
@@ -11,44 +12,8 @@ jobs:
       fail-fast: false
       matrix:
         target:
-        - test-faults
-        - test-bucket
-        - test-library
-        - test-argocd
-        - test-browser
-        - test-release
         - test-simulation
-        - test-defects
-        - model
-        - fuzz
         - audit
-        - test-kubernetes K8S=1.30 SUITES=manager
-        - test-kubernetes K8S=1.37 # built from hack/localcluster, with a current etcd
     uses: ./.github/workflows/make.yaml
     with:
       target: ${{ matrix.target }}
-  # These are the agents that Dependabot updates.
-  tracked-agents:
-    strategy:
-      fail-fast: false
-      matrix:
-        target:
-        - interop-frameworks INTEROP_FLAGS= FRAMEWORKS="adk strands"
-        - interop-python INTEROP_FLAGS= FRAMEWORKS="python python-adk python-langgraph python-service"
-        - interop-python INTEROP_FLAGS= FRAMEWORKS="adk-python langgraph strands-python kagent-adk kagent-langgraph"
-    uses: ./.github/workflows/make.yaml
-    with:
-      target: ${{ matrix.target }}
-  # The example's base image and packages can break without a commit here.
-  python-image:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    steps:
-    - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
-      with:
-        persist-credentials: false
-    - run: docker build --file examples/python-adk/Dockerfile --tag clerk examples
-    - run: docker run --detach --name clerk --network host --read-only --tmpfs /tmp --env DATA=/tmp --env OPENAI_API_KEY=unused clerk
-    - run: curl --fail --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:8000/.well-known/agent-card.json
-    - if: failure()
-      run: docker logs clerk

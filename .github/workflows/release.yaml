@@ -7,19 +7,10 @@ permissions:
 jobs:
   ci: # includes make audit
     uses: ./.github/workflows/ci.yaml
-  all-agents:
-    strategy:
-      fail-fast: false
-      matrix:
-        target:
-        - interop-frameworks INTEROP_FLAGS=
-        - interop-isolated
-        - interop-python INTEROP_FLAGS=
-    uses: ./.github/workflows/make.yaml
-    with:
-      target: ${{ matrix.target }}
+  weekly: # with all agents
+    uses: ./.github/workflows/weekly.yaml
   release:
-    needs: [ci, all-agents]
+    needs: [ci, weekly]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
@@ -35,7 +26,7 @@ jobs:
     - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
         go-version: "1.26"
-        cache: false
+        cache: false # what is signed is built from source
     - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
