@@ -347,7 +347,7 @@ func TestInternalErrorMayStandForALostTask(t *testing.T) {
 		wantCode    string
 	}{
 		"the exact text means that the task is absent": {
-			err:         `{"code":-32603,"message":"Task not found: t-1"}`,
+			err:         recording(t, "adk-js-2.0-lost-task"),
 			wantOutcome: wire.Absent,
 			wantCode:    "TaskNotFound",
 		},

@@ -4,6 +4,7 @@
 package agentclient
 
 import (
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -34,6 +35,66 @@ func TestLangGraphGetsAllTextsInOnePart(t *testing.T) {
 
 	assert.Equal(t, "parts", agent.firstRequest(t).param("message.parts").Raw,
 		`[{"text":"Review this\n\na diff"},{"data":{"strict":true}}]`)
+}
+
+func TestLangGraphIsPolledWithAHistoryLengthThatItAccepts(t *testing.T) {
+	task := recording(t, "langgraph-0.16-completed")
+	refusal := recording(t, "langgraph-0.16-history-length")
+	agent := serve(t, func(w http.ResponseWriter, r received) {
+		if r.param("historyLength").Int() > 10 {
+			writeBody(w, r, rpcError(refusal))
+			return
+		}
+		writeBody(w, r, rpcResult(task))
+	})
+
+	result := connect(t, agent).GetTask(t.Context(), gjson.Get(task, "id").Str)
+
+	checkOutcome(t, result, wire.Accepted, "")
+}
+
+func TestMastraIsAskedForTheCardThatOffersA2A10(t *testing.T) {
+	cardsByVersion := map[string]string{
+		"":    recording(t, "mastra-1.85-card-without-version"),
+		"1.0": recording(t, "mastra-1.85-card"),
+	}
+	origin := serveURL(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, cardsByVersion[r.Header.Get("A2A-Version")])
+	})
+
+	card, err := fetchPublicCard(t, remoteAgent(origin), CardOptions{})
+	if err != nil {
+		t.Fatalf("FetchCard failed: %v", err)
+	}
+
+	var versions []string
+	for _, offered := range card.Interfaces {
+		versions = append(versions, offered.ProtocolVersion)
+	}
+	assert.Equal(t, "versions", versions, []string{"0.3", "1.0"})
+}
+
+// The status is 400, but tools may have run before the model failed.
+func TestVoltAgentsModelErrorLeavesTheMessageInDoubt(t *testing.T) {
+	agent := serveBody(t, http.StatusBadRequest, rpcError(recording(t, "voltagent-2.10-model-error")))
+
+	result := send(t, connect(t, agent, withLegacy))
+
+	checkOutcome(t, result, wire.Ambiguous, "InternalError")
+	assert.Contains(t, "detail", result.Detail, "The quota is exhausted.")
+}
+
+func TestAG2sTaskIsFoundAlthoughItDoesNotShowTheMessage(t *testing.T) {
+	listing := recording(t, "ag2-1.2-list")
+	listed := gjson.Get(listing, "tasks.0")
+	client := connect(t, serveMethods(t, map[string]string{
+		"ListTasks": rpcResult(listing),
+		"GetTask":   rpcResult(listed.Raw),
+	}))
+
+	result := client.FindTask(t.Context(), wire.Query{MessageID: "m-1", ContextID: "c-1", OwnsContext: true, AcceptsOnlyTask: true})
+
+	assert.Equal(t, "task", requireTask(t, result).ID, listed.Get("id").Str)
 }
 
 func TestPrivateStateIsNotDecoded(t *testing.T) {

@@ -53,6 +53,14 @@ func TestLangGraphsHistoryDoesNotStandInForItsInterrupt(t *testing.T) {
 	assert.Equal(t, "question", task.Message, "")
 }
 
+func TestLangGraphsLastMessageIsUnknownBecauseItsHistoryLacksReplies(t *testing.T) {
+	var unknown wire.Intent
+
+	task := decodeRecording(t, "langgraph-0.16-completed")
+
+	assert.Equal(t, "last message", task.LastMessage, unknown)
+}
+
 func TestADKsEarlierTextsAreKept(t *testing.T) {
 	tests := map[string]struct {
 		recording string
@@ -87,14 +95,43 @@ func TestADKsEarlierTextsAreKept(t *testing.T) {
 	}
 }
 
-func TestFunctionPartsAreKnownByTheValueOfTheirMark(t *testing.T) {
-	task := decodeRecording(t, "kagent-adk-1.0-tool-result")
-
-	var kinds []wire.PartKind
-	for _, part := range artifactParts(task.Artifacts) {
-		kinds = append(kinds, part.Kind)
+func TestStepsAreKnownByTheirMarks(t *testing.T) {
+	tests := map[string]struct {
+		recording string
+		want      []wire.PartKind
+	}{
+		"kagent's function parts are known by the value of their mark": {
+			recording: "kagent-adk-1.0-tool-result",
+			want:      []wire.PartKind{wire.PartToolCall, wire.PartToolResult, ""},
+		},
+		"ADK's function parts are known by adk_type": {
+			recording: "adk-js-2.0-tool",
+			want:      []wire.PartKind{"", wire.PartToolCall, wire.PartToolResult, ""},
+		},
+		"ADK's thoughts are known by adk_thought": {
+			recording: "adk-js-2.0-thought",
+			want:      []wire.PartKind{wire.PartThought, ""},
+		},
 	}
-	assert.Equal(t, "kinds", kinds, []wire.PartKind{wire.PartToolCall, wire.PartToolResult, ""})
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			task := decodeRecording(t, tc.recording)
+
+			var kinds []wire.PartKind
+			for _, part := range artifactParts(task.Artifacts) {
+				kinds = append(kinds, part.Kind)
+			}
+			assert.Equal(t, "kinds", kinds, tc.want)
+		})
+	}
+}
+
+func TestVoltAgentsTaskThatNeedsAnApprovalIsCompletedAndEmpty(t *testing.T) {
+	result := wire.Result{Task: decodeRecording(t, "voltagent-2.10-approval")}
+
+	assert.Equal(t, "state", result.Task.State, v1alpha1.TaskStateCompleted)
+	assert.Equal(t, "empty", result.IsEmpty(), true)
 }
 
 func recording(t *testing.T, name string) string {

@@ -106,7 +106,7 @@ func askWithArtifact(name string, parts ...string) string {
 		{"artifactId":"1","name":%q,"parts":[%s]}]`, name, strings.Join(parts, ","))
 }
 
-// askAsRecorded returns the members of a task with which a real framework has asked.
+// askAsRecorded returns the members of a task with which a real framework has asked. The recordings omit its id.
 func askAsRecorded(t *testing.T, name string) string {
 	t.Helper()
 

@@ -33,11 +33,10 @@ func TestLangGraphForm(t *testing.T) {
 			wantErr:     "may take any text as a yes",
 		},
 		"each tool call gets a decision": {
-			question: askWithArtifact("Interrupt",
-				`{"data":{"id":"i-1","value":{"action_requests":[{"name":"refund","args":{"order":7}}],"review_configs":[]}}}`),
-			wantPreview: refundPreview,
+			question:    askAsRecorded(t, "langgraph-0.16-middleware"),
+			wantPreview: `Approve refund {"order":"7"}?` + "\nTool execution requires approval\n\nTool: refund\nArgs: {'order': '7'}",
 			answer:      reject,
-			wantParts:   `{"data":{"resume":{"decisions":[{"type":"reject","message":"Too late"}]}}}`,
+			wantParts:   `{"data":{"resume":{"7684eba09bf36907aa13fd4c36100718":{"decisions":[{"type":"reject","message":"Too late"}]}}}}`,
 		},
 		"a decision follows the response schema": {
 			question:    askWithArtifact("Interrupt", `{"data":{"id":"i-1","value":"Refund?","response_schema":`+approvalSchema+`}}`),

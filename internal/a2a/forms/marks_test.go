@@ -79,9 +79,8 @@ func TestARejectionIsRecognizedInEachForm(t *testing.T) {
 		"LangGraph's boolean":    askAsRecorded(t, "langgraph-0.16-boolean"),
 		"LangGraph's middleware": askWithArtifact("Interrupt", `{"data":{"value":{"action_requests":[{"name":"refund"}]}}}`),
 		"LangGraph's schema":     askWithInterrupt(approvalSchema),
-		"Mastra":                 askWith(`{"data":{"suspendPayload":{"toolName":"refund"},"resumeSchema":` + approvalSchema + `}}`),
-		"Strands": askWith(`{"data":{"interrupts":[{"interruptId":"i","name":"strands:human-in-the-loop",
-			"reason":"Approve \"refund\"?\n  Input: {}"}]}}`),
+		"Mastra":                 askAsRecorded(t, "mastra-1.85-approval"),
+		"Strands":                askAsRecorded(t, "strands-1.72-approval"),
 	}
 
 	for name, question := range questions {

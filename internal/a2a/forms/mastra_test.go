@@ -12,18 +12,18 @@ import (
 
 func TestMastraForm(t *testing.T) {
 	const schemaWithoutReason = `{"properties":{"approved":{"type":"boolean"},"account":{"type":"string"}}}`
-	refund := askWith(`{"text":"Input needed."}`, mastraSuspension(approvalSchema, `"args":{"order":7}`))
+	const preview = `Approve refund {"order":"7"}?` + "\nAdditional input is required to continue this task."
 
 	runReplyCases(t, map[string]replyCase{
 		"an approval follows the schema": {
-			question:    refund,
-			wantPreview: refundPreview + "\nInput needed.",
+			question:    askAsRecorded(t, "mastra-1.85-approval"),
+			wantPreview: preview,
 			answer:      approve,
 			wantParts:   `{"data":{"approved":true}}`,
 		},
 		"the reason for a rejection is data": {
-			question:    refund,
-			wantPreview: refundPreview + "\nInput needed.",
+			question:    askAsRecorded(t, "mastra-1.85-approval"),
+			wantPreview: preview,
 			answer:      reject,
 			wantParts:   `{"data":{"approved":false,"reason":"Too late"}}`,
 		},
