@@ -99,7 +99,7 @@ func TestAQueuedJobIsNotLookedUp(t *testing.T) {
 
 	_, gate := NextWithGate(w.state())
 
-	assert.Equal(t, "the gate that stops the job", gate, "AdmissionBeforeLookup")
+	assert.Equal(t, "the gate that stops the job", gate, "TurnToLookUp")
 }
 
 func TestNoTaskIsStartedAtASuspendedAgent(t *testing.T) {

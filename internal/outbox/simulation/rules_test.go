@@ -62,7 +62,7 @@ var removedRules = []struct {
 		removal: defects.Defect{
 			Name:      "a message is looked up before it is sent",
 			File:      "../send_lookup.go",
-			Function:  "requireLookups",
+			Function:  "requireNoEarlierDelivery",
 			Statement: "return nil",
 		},
 		firstSeed:  3059,
