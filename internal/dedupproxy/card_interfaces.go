@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 const (
@@ -71,15 +72,15 @@ func (c *call) filterInterfaces(card object, keep func(entry object, iface cardI
 			})
 		}
 	}
-	filterList("supportedInterfaces", currentVersion)
-	filterList("additionalInterfaces", legacyVersion)
+	filterList("supportedInterfaces", wire.CurrentVersion)
+	filterList("additionalInterfaces", wire.LegacyVersion)
 
 	if card["url"] == nil {
 		return
 	}
 
 	// In A2A 0.3, the card itself declares the main interface.
-	kept := keep(card, c.parseInterface(card, legacyVersion))
+	kept := keep(card, c.parseInterface(card, wire.LegacyVersion))
 	if !kept {
 		delete(card, "url")
 		delete(card, "preferredTransport")

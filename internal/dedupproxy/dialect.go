@@ -14,11 +14,8 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2acompat/a2av0"
 	"github.com/tidwall/gjson"
-)
 
-const (
-	currentVersion = "1.0"
-	legacyVersion  = "0.3"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // dialect is the protocol version of a JSON-RPC call and its response, as indicated by the method name.
@@ -45,9 +42,9 @@ func parseMethod(name string) (string, dialect) {
 
 func (d dialect) version() string {
 	if d.legacy {
-		return legacyVersion
+		return wire.LegacyVersion
 	}
-	return currentVersion
+	return wire.CurrentVersion
 }
 
 func (d dialect) methodGetTask() string {

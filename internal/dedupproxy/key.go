@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -81,7 +82,7 @@ func (p *interfacePaths) add(iface cardInterface) {
 		return
 	}
 
-	legacy := agentclient.NormalizeVersion(iface.version) == legacyVersion
+	legacy := agentclient.NormalizeVersion(iface.version) == wire.LegacyVersion
 	switch {
 	case iface.binding == bindingRPC:
 		p.rpc = cmp.Or(p.rpc, u.Path+"/")

@@ -21,6 +21,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -218,7 +219,7 @@ func isCardHostedElsewhere(ra *v1alpha1.RemoteAgent) bool {
 // anonymousHeader returns the headers that every card request carries.
 func (r *cardReader) anonymousHeader() http.Header {
 	// Mastra 1.85 selects the card by this header. Without it, it offers only A2A 0.3, which doesn't support lookups.
-	header := http.Header{a2a.SvcParamVersion: {string(a2a.Version)}}
+	header := http.Header{a2a.SvcParamVersion: {wire.CurrentVersion}}
 
 	if name := r.ra.Spec.SessionHeader; name != "" {
 		// The session ID is stable, because the agent's platform would start a machine for each new one.

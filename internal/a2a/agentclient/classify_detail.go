@@ -70,9 +70,9 @@ func adviceClause(req *request, resp response, outcome wire.Outcome) string {
 
 	switch {
 	case req.legacy:
-		return `; set spec.interfaces[].protocolVersion to "1.0"`
+		return `; set spec.interfaces[].protocolVersion to "` + wire.CurrentVersion + `"`
 	case req.id != "":
-		return `; set spec.interfaces[].protocolVersion to "0.3"`
+		return `; set spec.interfaces[].protocolVersion to "` + wire.LegacyVersion + `"`
 	default:
 		return "; set spec.interfaces[] to a binding and a version that the agent supports"
 	}

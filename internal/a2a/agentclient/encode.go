@@ -25,6 +25,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // request is an encoded call.
@@ -94,7 +96,7 @@ func (c *Client) encode(ctx context.Context, params any) (*request, error) {
 		method:       http.MethodPost,
 		url:          c.url,
 		header:       c.requestHeader(ctx, params),
-		legacy:       endpoint.ProtocolVersion == legacyVersion,
+		legacy:       endpoint.ProtocolVersion == wire.LegacyVersion,
 		confidential: c.options.Confidential,
 	}
 
@@ -116,8 +118,8 @@ func (c *Client) requestHeader(ctx context.Context, params any) http.Header {
 	}
 
 	extensionsHeader := "X-" + a2a.SvcParamExtensions
-	if c.config.Interface.ProtocolVersion != legacyVersion {
-		header[a2a.SvcParamVersion] = []string{string(a2a.Version)}
+	if c.config.Interface.ProtocolVersion != wire.LegacyVersion {
+		header[a2a.SvcParamVersion] = []string{wire.CurrentVersion}
 		extensionsHeader = a2a.SvcParamExtensions
 	}
 

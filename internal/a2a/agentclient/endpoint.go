@@ -19,6 +19,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
@@ -26,11 +27,6 @@ const (
 	bindingJSONRPC = string(a2a.TransportProtocolJSONRPC)
 	bindingREST    = string(a2a.TransportProtocolHTTPJSON)
 	bindingGRPC    = string(a2a.TransportProtocolGRPC)
-
-	// currentVersion is the protocol version used with A2A 1.x agents.
-	currentVersion = "1.0"
-	// legacyVersion is the protocol version used with older agents.
-	legacyVersion = "0.3"
 
 	// maxURL is the API's length limit for a URL, in bytes.
 	maxURL = 2048
@@ -45,10 +41,10 @@ type versionedBinding struct {
 // supportedProtocols is in order of preference. JSONRPC comes first because most agents implement it, and A2A 0.3
 // comes last because it lacks ListTasks.
 var supportedProtocols = []versionedBinding{
-	{bindingJSONRPC, currentVersion},
-	{bindingREST, currentVersion},
-	{bindingGRPC, currentVersion},
-	{bindingJSONRPC, legacyVersion},
+	{bindingJSONRPC, wire.CurrentVersion},
+	{bindingREST, wire.CurrentVersion},
+	{bindingGRPC, wire.CurrentVersion},
+	{bindingJSONRPC, wire.LegacyVersion},
 }
 
 // SelectInterface returns the preferred usable interface of a RemoteAgent's card, with an absolute URL and the API's
@@ -215,7 +211,7 @@ func prefersLegacyVersion(card *v1alpha1.CardStatus) bool {
 	if card == nil || len(card.Interfaces) == 0 {
 		return false
 	}
-	return NormalizeVersion(card.Interfaces[0].ProtocolVersion) == legacyVersion
+	return NormalizeVersion(card.Interfaces[0].ProtocolVersion) == wire.LegacyVersion
 }
 
 func usesCurrentVersion(iface v1alpha1.AgentInterface) bool {
@@ -223,7 +219,7 @@ func usesCurrentVersion(iface v1alpha1.AgentInterface) bool {
 	if err != nil {
 		return false
 	}
-	return normalized.ProtocolVersion != legacyVersion
+	return normalized.ProtocolVersion != wire.LegacyVersion
 }
 
 // normalizeEndpoint is normalizeInterface for an interface stored in a RemoteAgent, whose URL must be absolute.
@@ -233,7 +229,7 @@ func normalizeEndpoint(iface v1alpha1.AgentInterface) (v1alpha1.AgentInterface, 
 		return iface, nil, errors.New("its URL isn't absolute")
 	}
 
-	iface.ProtocolVersion = cmp.Or(iface.ProtocolVersion, currentVersion)
+	iface.ProtocolVersion = cmp.Or(iface.ProtocolVersion, wire.CurrentVersion)
 	return normalizeInterface(iface, endpoint)
 }
 
@@ -262,7 +258,7 @@ func validateInterface(iface v1alpha1.AgentInterface) error {
 	switch {
 	case protocolRank(iface) < 0:
 		return errors.New("the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.x")
-	case iface.Tenant != "" && iface.ProtocolVersion == legacyVersion:
+	case iface.Tenant != "" && iface.ProtocolVersion == wire.LegacyVersion:
 		return errors.New("A2A 0.3 has no tenants")
 	case strings.Contains(iface.URL+iface.Tenant, redacted), strings.Contains(iface.URL, url.PathEscape(redacted)):
 		return errors.New("it contains a credential, which the status would expose")
@@ -295,9 +291,9 @@ func NormalizeVersion(version string) string {
 
 	switch major {
 	case "1":
-		return currentVersion
+		return wire.CurrentVersion
 	case "0": // A2A 0.2 has the same methods as 0.3, and BeeAI 0.1.30 speaks 0.3 but advertises 0.1.0
-		return legacyVersion
+		return wire.LegacyVersion
 	default:
 		return ""
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
@@ -28,12 +29,6 @@ const (
 	maxSkillsBytes = 64 << 10
 	// maxInterfaces limits how many interfaces are considered for selection.
 	maxInterfaces = 64
-)
-
-// The protocol versions that the layout of a card implies, if an interface names none.
-const (
-	currentVersion = "1.0"
-	legacyVersion  = "0.3"
 )
 
 // defaultRetention applies if the deduplication extension has no retention parameter.
@@ -133,7 +128,7 @@ func decodeInterfaces(card Object) []v1alpha1.AgentInterface {
 		if entry.Has("protocolBinding") {
 			// Only A2A 1.0 has this member. If the entry has no version, as in Microsoft Agent Framework 1.26, the Python
 			// SDK labels the card as 0.3, although the server doesn't speak it.
-			version = currentVersion
+			version = wire.CurrentVersion
 		}
 
 		iface := v1alpha1.AgentInterface{
@@ -155,17 +150,17 @@ func decodeInterfaces(card Object) []v1alpha1.AgentInterface {
 		})
 	}
 
-	addAll("supportedInterfaces", currentVersion)
+	addAll("supportedInterfaces", wire.CurrentVersion)
 
 	// Skip the top-level URL if supportedInterfaces lists it, because its default binding (JSONRPC) may be wrong.
 	alreadyListed := slices.ContainsFunc(interfaces, func(iface v1alpha1.AgentInterface) bool {
 		return iface.URL == card.Text("url")
 	})
 	if !alreadyListed {
-		add(card, card.Text("preferredTransport"), legacyVersion)
+		add(card, card.Text("preferredTransport"), wire.LegacyVersion)
 	}
 
-	addAll("additionalInterfaces", legacyVersion)
+	addAll("additionalInterfaces", wire.LegacyVersion)
 
 	return interfaces
 }
