@@ -39,11 +39,30 @@ func (r *Reconciler) requestAdmission(rc *reconciliation) {
 	rc.permits.admitted = verdict == admission.Admitted
 
 	if verdict != admission.SendLimit {
-		rc.state.sendLimitSince = time.Time{}
+		rc.state.sendWait = sendWait{}
 		return
 	}
-	rc.state.sendLimitSince = cmp.Or(rc.state.sendLimitSince, r.Clock.Now())
+	rc.state.sendWait.observe(r.Budgets.Admission.LimitOf(rc.name), r.Clock.Now())
 	rc.state.wasQueued = true
+}
+
+// sendWait describes a job's wait for a place for its send.
+type sendWait struct {
+	since time.Time
+	// limit is the limit that the status names, and lastSeen is when that limit last held the job back.
+	limit    record.Limit
+	lastSeen time.Time
+}
+
+// observe records the limit that holds the job back now. It replaces the named limit only if that hasn't been seen for
+// ReportWaitAfter, because two limits can alternate, and each change costs every queued job a status write.
+func (w *sendWait) observe(limit record.Limit, now time.Time) {
+	w.since = cmp.Or(w.since, now)
+
+	if limit == w.limit || now.Sub(w.lastSeen) >= record.ReportWaitAfter {
+		w.limit = limit
+		w.lastSeen = now
+	}
 }
 
 // informQueue passes the result of a call to the agent's queue, which may hold the namespace's jobs back as a result.

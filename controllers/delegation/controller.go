@@ -170,6 +170,7 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 			continue
 		}
 		if queued, ok := errors.AsType[*queuedError](err); ok {
+			rc.state.queuedFor = queued.limit
 			return r.requeueForCall(rc, queued.until), nil
 		}
 
@@ -235,7 +236,9 @@ func (r *Reconciler) decisionInput(rc *reconciliation) outbox.State {
 		LastTaskUpdate: rc.state.lastTaskUpdate,
 		DeletionSeen:   rc.state.deletionSeen,
 		QueuedSince:    rc.queuedSince(),
-		SendLimitSince: rc.state.sendLimitSince,
+		QueuedFor:      rc.state.queuedFor,
+		SendLimitSince: rc.state.sendWait.since,
+		SendLimit:      rc.state.sendWait.limit,
 		WasQueued:      rc.state.wasQueued,
 		LastStop:       r.lastStop(rc.delegation),
 	}
@@ -262,7 +265,7 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 	if wait.KeepsPlace {
 		rc.permits.waitsFor = admissionPermit
 	} else {
-		rc.state.sendLimitSince = time.Time{}
+		rc.state.sendWait = sendWait{}
 	}
 
 	agentUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient

@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // permits holds what one reconcile has acquired from flow control. A step acquires what it needs, and
@@ -83,6 +84,8 @@ func (r *Reconciler) release(rc *reconciliation) {
 
 // queuedError ends a reconcile whose Delegation waits for a call slot or for the agent's rate limit.
 type queuedError struct {
+	// limit is what the Delegation waits for.
+	limit record.Limit
 	// until is when to decide again even if it isn't woken. Zero means never.
 	until time.Time
 }
@@ -103,7 +106,7 @@ func (rc *reconciliation) acquireSlot(slot flowcontrol.Slot, until time.Time) er
 
 	if !rc.permits.trySlot(&rc.agent, slot) {
 		rc.permits.waitsFor = slotPermit
-		return &queuedError{until: until}
+		return &queuedError{limit: rc.permits.budgets.SlotLimit(rc.name), until: until}
 	}
 
 	rc.permits.waitsFor = noPermit

@@ -12,6 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file keeps a Delegation's calls within the agent's rate limit.
@@ -45,7 +46,7 @@ func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority
 	rc.permits.shrinkSlot(0)
 	rc.permits.waitsFor = ratePermit
 
-	return &queuedError{until: until}
+	return &queuedError{limit: record.LimitRequestsPerMinute, until: until}
 }
 
 // waitOutPause ends a reconcile whose namespace is paused after a 429. It leaves the slot to the other namespaces.
@@ -54,10 +55,10 @@ func (rc *reconciliation) waitOutPause(pauseEnd, until time.Time) error {
 	rc.permits.waitsFor = slotPermit
 
 	if until.IsZero() || pauseEnd.Before(until) {
-		return &queuedError{until: pauseEnd}
+		return &queuedError{limit: record.LimitPause, until: pauseEnd}
 	}
 
-	return &queuedError{until: until}
+	return &queuedError{limit: record.LimitPause, until: until}
 }
 
 // dropNeedlessGap removes the gap of a reply that has just got a 429, if two pings in a row get none. The quota is then

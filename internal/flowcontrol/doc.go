@@ -34,6 +34,7 @@
 //
 // The last three waits block the reconcile, and so does the wait for a rate token once the reconcile has made a call.
 // Every other wait ends the reconcile, which frees its worker.
+// The status of a job that waits long for a send's admission, a call slot or the rate limit names a record.Limit.
 //
 // A gap is a pause between the requests of one job. If the job's own lookups have exhausted a rate limit that the
 // RemoteAgent doesn't declare, the job pauses before it sends.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // FreeMessageBytes is the size of the largest message that counts against no memory budget. Such a message never waits
@@ -99,6 +100,30 @@ func (b *Budgets) TryAcquireSlot(name types.NamespacedName, slot Slot) bool {
 		Limits:    slot.limits(name.Namespace),
 		Wake:      func() { b.Wake(name) },
 	})
+}
+
+// SlotLimit returns the limit because of which TryAcquireSlot has just queued the Delegation.
+func (b *Budgets) SlotLimit(name types.NamespacedName) record.Limit {
+	scope, lacksPermit := b.slots.BlockedBy(name)
+	if !lacksPermit {
+		return record.LimitMessageMemory
+	}
+
+	slots, isOfClass := scope.(classScope)
+	_, isSend := sendLimits[slots.class]
+
+	switch {
+	case !isOfClass:
+		return record.LimitNamespaceCalls
+	case !isSend:
+		return record.LimitAgentCalls
+	case slots.agent != "":
+		return record.LimitMaxInFlight
+	case slots.namespace != "":
+		return record.LimitNamespaceSends
+	default:
+		return record.LimitManagerSends
+	}
 }
 
 func (b *Budgets) heldSendSlot(name types.NamespacedName) (class SlotClass, held bool) {

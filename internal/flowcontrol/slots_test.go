@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/admission"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestWaitingSendsLeaveRoomForOtherClasses(t *testing.T) {
@@ -92,6 +93,63 @@ func TestHangingRepliesOfOneNamespaceBlockNoOtherUnderTheDefault(t *testing.T) {
 
 	if started != 1 {
 		t.Errorf("the other namespace has started %d replies, want 1", started)
+	}
+}
+
+func TestAQueuedCallLearnsItsLimit(t *testing.T) {
+	tests := map[string]struct {
+		slot Slot
+		// agents and namespaces count those whose calls take all the slots that they can get.
+		agents     int
+		namespaces int
+		want       record.Limit
+	}{
+		"a lookup waits for the calls to its agent": {agents: 1, namespaces: 1, want: record.LimitAgentCalls},
+		"a lookup waits for its namespace's calls":  {agents: 13, namespaces: 1, want: record.LimitNamespaceCalls},
+		"a reply waits for maxInFlight": {
+			slot:       Slot{Class: ReplySend, Limits: admission.Limits{Sends: 4}},
+			agents:     1,
+			namespaces: 1,
+			want:       record.LimitMaxInFlight,
+		},
+		"a job waits for its namespace's sends": {
+			slot:       Slot{Class: JobSend, Admitted: true},
+			agents:     1,
+			namespaces: 1,
+			want:       record.LimitNamespaceSends,
+		},
+		"a job waits for the sends of all namespaces": {
+			slot:       Slot{Class: JobSend, Admitted: true},
+			agents:     1,
+			namespaces: 6,
+			want:       record.LimitManagerSends,
+		},
+		"a large message waits for memory": {
+			slot:       Slot{Class: JobSend, Admitted: true, MessageBytes: 1 << 20},
+			agents:     1,
+			namespaces: 1,
+			want:       record.LimitMessageMemory,
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			var budgets Budgets
+			slot := tc.slot
+			late := types.NamespacedName{Name: "late"}
+			for namespace := range tc.namespaces {
+				for agent := range tc.agents {
+					late.Namespace = fmt.Sprint(namespace)
+					slot.Agent = types.UID(fmt.Sprint(agent))
+					fillSlots(&budgets, late.Namespace, slot)
+				}
+			}
+
+			budgets.TryAcquireSlot(late, slot)
+
+			if got := budgets.SlotLimit(late); got != tc.want {
+				t.Errorf("the limit is %q, want %q", got, tc.want)
+			}
+		})
 	}
 }
 

@@ -52,6 +52,14 @@ var queueScenarios = map[string]func(*world){
 
 		a.expectOnlyFirstJobsToRun(4)
 	},
+	"a job that waits for maxInFlight names it, in one write": func(w *world) {
+		w.submitTenBlockingJobs()
+
+		w.mustAwait(books, "pay-09", v1alpha1.ReasonQueued)
+
+		w.expectMessage(books, "pay-09", "(limit: maxInFlight)")
+		w.expectNoWriteDuring(time.Minute, "pay-09") // the second round begins, and the job stays queued
+	},
 	"cancel --phase Queued spares jobs that have just left the queue": func(w *world) {
 		a := w.submitTenBlockingJobs()
 		time.Sleep(time.Minute + 10*time.Second) // the second round has begun

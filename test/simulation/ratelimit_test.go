@@ -68,6 +68,16 @@ var rateLimitScenarios = map[string]func(*world){
 		took := time.Since(began)
 		w.expect(took < 6*time.Second, "the cancel took %s; want the time of two requests", took)
 	},
+	"a job that waits for the rate limit names it, in one write": func(w *world) {
+		a := w.setUp(withDeclaredRate(1, traits{}))
+		time.Sleep(discoveryTime)
+
+		a.submit(books, script{Name: "pay", Work: time.Second}, withMessageID("pay"))
+		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+
+		w.expectMessage(books, "pay", "(limit: requestsPerMinute)")
+		w.expectNoWriteDuring(10*time.Second, "pay")
+	},
 	"waiting for the rate limit counts against no timeout": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))
 		time.Sleep(discoveryTime) // only a job without a status reports the wait, so the RemoteAgent has to be ready

@@ -14,8 +14,11 @@ package admission
 
 import (
 	"sync"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Limits are the limits of an agent.
@@ -99,6 +102,24 @@ func (p *Pool) Admit(job Job, limits Limits) Verdict {
 	p.dispatch(e)
 
 	return p.verdict(e)
+}
+
+// LimitOf returns the limit that holds back a job whose verdict is SendLimit. If several do, it prefers those that a
+// higher maxInFlight wouldn't lift.
+func (p *Pool) LimitOf(name types.NamespacedName) record.Limit {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	e := p.jobs[name]
+
+	switch {
+	case e != nil && time.Now().Before(e.lane.pauseEnd):
+		return record.LimitPause
+	case p.namespaceSends[name.Namespace] >= MaxSendsPerNamespace:
+		return record.LimitNamespaceSends
+	default:
+		return record.LimitMaxInFlight
+	}
 }
 
 // Enqueue queues a job that is about to ask for admission. When many jobs become ready at once, that keeps their order

@@ -4,8 +4,11 @@
 package admission
 
 import (
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 func TestAnEnqueuedJobGoesBeforeANewerOneThatAsksFirst(t *testing.T) {
@@ -49,4 +52,45 @@ func TestThePoolForgetsAnAgentWithoutJobs(t *testing.T) {
 			f.t.Errorf("the pool has %d entries left, want none", left)
 		}
 	})
+}
+
+func TestAQueuedJobLearnsItsLimit(t *testing.T) {
+	tests := map[string]struct {
+		given func(*fixture)
+		want  record.Limit
+	}{
+		"it waits for maxInFlight at a full agent": {
+			given: func(f *fixture) { f.request("a1") },
+			want:  record.LimitMaxInFlight,
+		},
+		"it waits for a pause, even at a full agent": {
+			given: func(f *fixture) {
+				f.request("a1")
+				f.Pause(f.job("a1"), time.Minute)
+			},
+			want: record.LimitPause,
+		},
+		"it waits for its namespace's sends at an agent with room": {
+			given: func(f *fixture) {
+				f.limits.Sends = 2 * MaxSendsPerNamespace
+				for i := range MaxSendsPerNamespace {
+					f.request(fmt.Sprint("a1-", i))
+				}
+			},
+			want: record.LimitNamespaceSends,
+		},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Limits{Sends: 1}, func(f *fixture) {
+				tc.given(f)
+
+				f.expectVerdict("a2", SendLimit)
+
+				if got := f.LimitOf(f.job("a2").Name); got != tc.want {
+					f.t.Errorf("the limit is %q, want %q", got, tc.want)
+				}
+			})
+		})
+	}
 }

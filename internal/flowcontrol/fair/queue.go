@@ -91,6 +91,8 @@ type entry[H comparable] struct {
 	scopes    []*scope
 	granted   bool
 	overtakes int
+	// blockedBy is the scope that had no permit left when the request last had to wait, or nil.
+	blockedBy *scope
 }
 
 // lane holds the waiting requests that have the same namespace and scopes. It is never empty.
@@ -117,6 +119,10 @@ func (q *Queue[H]) TryAcquire(r Request[H]) bool {
 
 	e = q.merge(e)
 	q.grant(e)
+
+	if !e.granted {
+		e.blockedBy = q.fullScope(e)
+	}
 
 	if !e.granted && r.Wake == nil {
 		q.remove(e)
@@ -202,6 +208,20 @@ func (q *Queue[H]) Release(holder H) {
 		q.remove(e)
 		q.grant(nil)
 	}
+}
+
+// BlockedBy returns the Scope that had no permit left when the holder's request last had to wait. ok is false if there
+// was none, which means that the request, or one ahead of it, lacked bytes.
+func (q *Queue[H]) BlockedBy(holder H) (scope any, ok bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	e := q.entries[holder]
+	if e == nil || e.blockedBy == nil {
+		return nil, false
+	}
+
+	return e.blockedBy.limit.Scope, true
 }
 
 // Count returns the number of granted permits and of waiting requests in a scope.
@@ -365,15 +385,20 @@ func (q *Queue[H]) laneIndex(e *entry[H]) int {
 
 // fits reports whether a waiting request is within all of its limits.
 func (q *Queue[H]) fits(e *entry[H]) bool {
+	return q.fullScope(e) == nil && e.hasRoomFor(e.Bytes)
+}
+
+// fullScope returns the first scope that has no permit left for a waiting request, or nil.
+func (q *Queue[H]) fullScope(e *entry[H]) *scope {
 	for i, s := range e.scopes {
 		unless := e.Limits[i].UnlessUnused
 		exempt := unless != nil && q.scopes[unless].permits == 0
 		if s.permits >= s.limit.Permits && !exempt {
-			return false
+			return s
 		}
 	}
 
-	return e.hasRoomFor(e.Bytes)
+	return nil
 }
 
 func (e *entry[H]) hasRoomFor(bytes int) bool {

@@ -1,0 +1,27 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package record
+
+// Limit names a limit for which a message can wait. Flow control reports it, and the status quotes it.
+// docs/troubleshooting.md has a remedy for each value.
+type Limit string
+
+const (
+	// LimitMaxInFlight is the RemoteAgent's limit on the messages that await its response.
+	LimitMaxInFlight Limit = "maxInFlight"
+	// LimitRequestsPerMinute is the RemoteAgent's rate limit.
+	LimitRequestsPerMinute Limit = "requestsPerMinute"
+	// LimitPause is the pause of a namespace after the agent has responded with 429, or is restarting.
+	LimitPause Limit = "pause requested by the agent"
+	// LimitAgentCalls is the limit on an agent's concurrent calls other than messages.
+	LimitAgentCalls Limit = "calls per agent"
+	// LimitNamespaceCalls is the limit on a namespace's concurrent calls to all agents.
+	LimitNamespaceCalls Limit = "calls per namespace"
+	// LimitNamespaceSends is the limit on a namespace's messages that await a response.
+	LimitNamespaceSends Limit = "messages per namespace"
+	// LimitManagerSends is the limit on the messages of all namespaces that await a response.
+	LimitManagerSends Limit = "messages per manager"
+	// LimitMessageMemory stands for the budgets for large messages: per namespace, per agent and in total.
+	LimitMessageMemory Limit = "memory for large messages"
+)
