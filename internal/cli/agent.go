@@ -50,6 +50,7 @@ To test whether the agent deduplicates or lists its tasks, use kubectl delegatio
 
 			jobs, _, _ := p.listDelegations(ctx, "") // the user may be allowed to read only the agent
 			p.printf("%s", screen.Agent(p.prompt, ra, jobs, p.namespace, time.Now()))
+			p.suggestGrant(ra)
 			return nil
 		}),
 		ValidArgsFunction: p.completeAgents(1),
@@ -104,7 +105,35 @@ func (p *plugin) printAgents(ctx context.Context, _ []string) error {
 	}
 
 	p.printTable(screen.Agents(list.Items, p.prompt.Namespace))
+	for i := range list.Items {
+		p.suggestGrant(&list.Items[i])
+	}
 	return nil
+}
+
+// suggestGrant prints the commands that let the manager read a RemoteAgent's Secret, if it lacks that access.
+func (p *plugin) suggestGrant(ra *v1alpha1.RemoteAgent) {
+	commands := state.GrantCommands(p.prompt, ra)
+	if len(commands) == 0 {
+		return
+	}
+
+	p.note("To let the manager read the Secret of RemoteAgent %s, have an administrator run:", ra.Name)
+	for _, command := range commands {
+		p.note("  %s", command)
+	}
+}
+
+// suggestGrantForJob calls suggestGrant if a Delegation waits for its RemoteAgent, and the user may read that.
+func (p *plugin) suggestGrantForJob(ctx context.Context, d *v1alpha1.Delegation) {
+	if d.Status.Delivery.Internal.WaitsFor != v1alpha1.WaitsForAgent {
+		return
+	}
+
+	ra := &v1alpha1.RemoteAgent{}
+	if err := p.client.Get(ctx, d.AgentKey(), ra); err == nil {
+		p.suggestGrant(ra)
+	}
 }
 
 // missingAgentError reports that a RemoteAgent doesn't exist.

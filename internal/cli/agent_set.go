@@ -16,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 const setAgentExample = `  kubectl delegation agent set reviewer --max-active-tasks 5
@@ -110,12 +111,23 @@ func (s *setAgentCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 	err = s.patch(ctx, ra, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{}), "configured")
-	if err != nil || s.isDryRun() || !changesConnection {
+	if err != nil || s.isDryRun() {
 		return err
+	}
+
+	s.suggestBindings(ra)
+	if !changesConnection {
+		return nil
 	}
 
 	_, err = s.awaitReady(ctx, client.ObjectKeyFromObject(ra))
 	return err
+}
+
+func (s *setAgentCommand) suggestBindings(ra *v1alpha1.RemoteAgent) {
+	for _, step := range state.SharingSteps(s.prompt, ra, s.shareWith) {
+		s.note("%s:\n  %s", step.Advice, step.Command)
+	}
 }
 
 func (s *setAgentCommand) applyURL(ra *v1alpha1.RemoteAgent) error {

@@ -155,7 +155,7 @@ func (a *agentConnection) lacksAccess(ra *v1alpha1.RemoteAgent) bool {
 // administrator. The subject comes from the status, which the admission policies let only the operator write.
 func (a *agentConnection) grantAccess(ctx context.Context, ra *v1alpha1.RemoteAgent) error {
 	access := ra.Status.MissingAccess
-	name := "delegation-operator-read-" + access.SecretName
+	name := state.GrantName(access.SecretName)
 
 	a.note("The manager, %s, isn't allowed to read Secret %s.", access.User, access.SecretName)
 	err := a.askConfirmation(ctx, "Let it read this one Secret?", "access wasn't granted")
@@ -166,13 +166,10 @@ func (a *agentConnection) grantAccess(ctx context.Context, ra *v1alpha1.RemoteAg
 		return err
 	}
 
-	// The user's flags would deny the commands too, and kubectl create rolebinding would take --user for a subject.
-	admin := a.prompt.ForAdministrator()
 	a.note("error: %v\nThe agent becomes ready once an administrator has run:", err)
-	a.note("  %s --verb get --resource secrets --resource-name %s",
-		admin.Kubectl("create role "+name, ra.Namespace, ""), access.SecretName)
-	a.note("  %s --role %s --user %s",
-		admin.Kubectl("create rolebinding "+name, ra.Namespace, ""), name, state.QuoteForShell(access.User))
+	for _, command := range state.GrantCommands(a.prompt, ra) {
+		a.note("  %s", command)
+	}
 	return exitError(state.Blocked)
 }
 

@@ -72,6 +72,7 @@ func (p *plugin) runDescribe(ctx context.Context, args []string) error {
 			return listErr
 		}
 		p.printf("%s", screen.Describe(p.prompt, object, all, width, now))
+		p.suggestGrantForJob(ctx, object)
 	case *v1alpha1.DelegationSchedule:
 		if err := cmp.Or(listErr, p.refreshClaims(ctx, all...)); err != nil {
 			return err
@@ -79,6 +80,7 @@ func (p *plugin) runDescribe(ctx context.Context, args []string) error {
 		p.printf("%s", screen.Schedule(p.prompt, object, all, width, now))
 	case *v1alpha1.RemoteAgent: // the user may be allowed to read only the agent
 		p.printf("%s", screen.Agent(p.prompt, object, all, p.namespace, now))
+		p.suggestGrant(object)
 	case *v1alpha1.DelegationReceipt:
 		p.printf("%s", screen.Receipt(object, now))
 	}

@@ -179,6 +179,9 @@ func (g *getCommand) printByUrgency(ctx context.Context, list []*v1alpha1.Delega
 		Now:           time.Now(),
 	}))
 
+	if i := slices.IndexFunc(rows, state.CanDownloadMissingResult); i >= 0 {
+		g.note("To get the missing result of %s from the agent: %s", rows[i].Name, state.SuggestCommand(g.prompt, rows[i]))
+	}
 	return nil
 }
 

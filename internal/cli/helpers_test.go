@@ -72,7 +72,14 @@ type outcome struct {
 func runInEmptyCluster(t *testing.T, stdin io.Reader, line string, moreArgs ...string) outcome {
 	t.Helper()
 
-	server := httptest.NewServer(http.HandlerFunc(serveEmptyCluster))
+	return runInCluster(t, serveEmptyCluster, stdin, line, moreArgs...)
+}
+
+// runInCluster runs a command line against a stand-in for the API server.
+func runInCluster(t *testing.T, serve http.HandlerFunc, stdin io.Reader, line string, moreArgs ...string) outcome {
+	t.Helper()
+
+	server := httptest.NewServer(serve)
 	defer server.Close()
 
 	var stdout, stderr strings.Builder

@@ -17,6 +17,11 @@ func IsResultMissing(d *v1alpha1.Delegation) bool {
 	return d.Status.Reason() == v1alpha1.ReasonResultMissing
 }
 
+// CanDownloadMissingResult reports whether a completed job lacks a result that the plugin may get from the agent.
+func CanDownloadMissingResult(d *v1alpha1.Delegation) bool {
+	return IsResultMissing(d) && canDownload(d)
+}
+
 // DescribeMissingJobResults is like ExplainMissingJobResults, and adds the command that downloads the results.
 func DescribeMissingJobResults(p Prompt, d *v1alpha1.Delegation) string {
 	text := ExplainMissingJobResults(d)

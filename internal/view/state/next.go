@@ -58,6 +58,8 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	switch {
 	case IsDeclined(d):
 		return ""
+	case CanDownloadMissingResult(d):
+		return p.downloadCommand(d)
 	case HasRepeatedQuestion(d), isTaskStuck(d), NeedsCorrection(d), IsResultMissing(d), HasStartedTask(d):
 		return p.Command("describe", d)
 	case HasOpenQuestion(d):

@@ -223,3 +223,11 @@ func TestJobThatDependsOnARejectedOneIsCanceled(t *testing.T) {
 
 	assert.Equal(t, "command", NextStep(Prompt{Namespace: "books"}, waiting, all).Command, "kubectl delegation cancel next")
 }
+
+func TestASummarySuggestsDownloadingAMissingResult(t *testing.T) {
+	job := newJob("Completed", "ResultMissing", withTask)
+
+	got := SuggestCommand(Prompt{Namespace: "books"}, job)
+
+	assert.Equal(t, "command", got, "kubectl delegation artifacts x --from-agent --save x")
+}

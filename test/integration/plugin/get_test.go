@@ -156,7 +156,7 @@ func TestListBeginsWithWhatNeedsAttention(t *testing.T) {
 
 	t.Run("a missing result has its own phase and exit code", func(t *testing.T) {
 		expectOutput(t, s.In(t), "get --phase ResultMissing -o name", exitSuccess, "/job-4")
-		expectOutput(t, s.In(t), "get job-4 --exit-code", exitResultMissing, "ResultMissing")
+		expectOutput(t, s.In(t), "get job-4 --exit-code", exitResultMissing, "ResultMissing", "job-4 --from-agent")
 	})
 
 	t.Run("the wide format has the task and the place in the queue", func(t *testing.T) {
