@@ -51,9 +51,9 @@ func TestStreamUpdatesTheStatus(t *testing.T) {
 			if len(writes) != 2 || writes[harness.AmendDelegation] != 1 {
 				t.Errorf("the writes are %v; want one of the journal, and otherwise only the status", writes)
 			}
-			// The status is written for bound, working and finished. A busy machine may miss the state working.
-			if n := writes[harness.UpdateStatus]; n > 3 {
-				t.Errorf("the status was written %d times; want at most 3", n)
+			// The agent has four updates: submitted, working, its tools' results and completed. A poll may miss some.
+			if n := writes[harness.UpdateStatus]; n > 4 {
+				t.Errorf("the status was written %d times; want at most one for each of the agent's 4 updates", n)
 			}
 		})
 	}
