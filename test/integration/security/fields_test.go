@@ -60,6 +60,7 @@ var jobFields = map[string]fieldChange{
 	"expect.data":           {patch: `"expect":{"data":{"approve":true}}`, acceptedOn: "job schedule"},
 	"expect.tools.name":     {patch: `"expect":{"tools":[{"name":"approve","response":{"a":1}}]}`, acceptedOn: "job schedule"},
 	"expect.tools.response": {patch: `"expect":{"tools":[{"name":"n","response":{"approve":true}}]}`, acceptedOn: "job schedule"},
+	"expect.tools.text":     {patch: `"expect":{"tools":[{"name":"n","text":"approve"}]}`, acceptedOn: "job schedule"},
 
 	"message.metadata":        {patch: `"message":{"metadata":{"taskId":"TASK"}}`, acceptedOn: "schedule"},
 	"message.extensions":      {patch: `"message":{"extensions":["https://example.com/approve"]}`, acceptedOn: "schedule"},
