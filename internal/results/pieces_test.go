@@ -4,19 +4,36 @@
 package results
 
 import (
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
+// The recording is the task of a SequentialAgent with three steps.
+func TestCollect_takesTheLastStepOfADKsPipelineForTheMainResult(t *testing.T) {
+	recorded, err := os.ReadFile("../a2a/decode/testdata/adk-js-2.0-pipeline.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	result := decode.TaskResult(gjson.ParseBytes(recorded), "")
+
+	parts := Collect(&result, nil)
+
+	assert.Equal(t, "number of texts", len(parts), 3)
+	assert.Equal(t, "main result", string(parts[mainIndex(parts)].Content), `{"warehouse": "Leeds", "count": 3}`)
+}
+
 func TestCollect_keepsTheStepsOfAPipelineApart(t *testing.T) {
 	for name, steps := range map[string][]string{
-		"the last step is JSON":         {"Nine invoices are open.", "One is a copy.", `{"open": 8}`},
 		"each step ends with a newline": {"Nine invoices are open.\n", "Eight invoices are open.\n"},
 		"a step is one word":            {"Nine invoices are open.", "OK", "Please pay nine invoices."},
 		"a step is empty":               {"Nine invoices are open.", "", "8"},

@@ -127,6 +127,12 @@ func TestStepsAreKnownByTheirMarks(t *testing.T) {
 	}
 }
 
+func TestGeminiCLIsAnswerIsJoinedFromItsHistory(t *testing.T) {
+	task := decodeRecording(t, "gemini-cli-0.25.2-answer")
+
+	assert.Equal(t, "message", task.Message, "Hello from the shop.")
+}
+
 func TestVoltAgentsTaskThatNeedsAnApprovalIsCompletedAndEmpty(t *testing.T) {
 	result := wire.Result{Task: decodeRecording(t, "voltagent-2.10-approval")}
 
