@@ -81,11 +81,6 @@ func TestExpectedTools(t *testing.T) {
 			task:      history(jobMessage, `{"taskId":"t-0","role":"agent","parts":[`+toolPart("refund", `{"order":"17"}`)+`]}`),
 			wantCause: "no result of any tool",
 		},
-		"a report from before the job's message doesn't count": {
-			expect:    refunded,
-			task:      history(reports("refund", `{"order":"17"}`), jobMessage),
-			wantCause: "no result of any tool",
-		},
 		"a report from before a reply counts": {
 			expect: refunded,
 			task:   history(jobMessage, reports("refund", `{"order":"17"}`), `{"messageId":"reply","role":"user"}`),
@@ -148,21 +143,6 @@ func TestExpectedToolByNameOrText(t *testing.T) {
 		"the status error makes a result an error": {
 			expect:    byName,
 			task:      history(jobMessage, reports("refund", `"{\"status\": \"ERROR\"}"`)),
-			wantCause: notSucceeded,
-		},
-		"an exception that ADK's reflect plugin has caught is an error": {
-			expect:    byName,
-			task:      history(jobMessage, reports("refund", `{"response_type":"ERROR_HANDLED_BY_REFLECT_AND_RETRY_PLUGIN"}`)),
-			wantCause: notSucceeded,
-		},
-		"kagent's placeholder is no success": {
-			expect:    byName,
-			task:      history(jobMessage, reports("refund", `{"status":"confirmation_requested","tool":"refund"}`)),
-			wantCause: notSucceeded,
-		},
-		"kagent's rejection is no success": {
-			expect:    byName,
-			task:      history(jobMessage, reports("refund", `{"result":"Tool call was rejected by user."}`)),
 			wantCause: notSucceeded,
 		},
 		"a pattern can't expect an error": {

@@ -4,6 +4,7 @@
 package expect_test
 
 import (
+	"fmt"
 	"os"
 	"testing"
 
@@ -21,22 +22,22 @@ func TestTheResultsOfKagentsGoRuntimeMatchWithoutTheirWrapper(t *testing.T) {
 		expect    string
 	}{
 		"structured content is the response": {
-			recording: "structured",
+			recording: "kagent-go-0.10-structured",
 			expect:    `{"tools":[{"name":"ship","response":{"state":"shipped"}}]}`,
 		},
 		"JSON text is parsed": {
-			recording: "json-text",
+			recording: "kagent-go-0.10-json-text",
 			expect:    `{"tools":[{"name":"pack","response":{"state":"packed"}}]}`,
 		},
 		"any other text is the tool's text": {
-			recording: "prose",
+			recording: "kagent-go-0.10-prose",
 			expect:    `{"tools":[{"name":"label","text":"labeled"}]}`,
 		},
 	}
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			failure := expect.Check(parseExpectation(t, tc.expect), readKagentRecording(t, tc.recording))
+			failure := expect.Check(parseExpectation(t, tc.expect), readRecording(t, tc.recording))
 
 			if failure != nil {
 				t.Errorf("got the cause %q; want the expectation to be met", failure.Cause)
@@ -45,14 +46,47 @@ func TestTheResultsOfKagentsGoRuntimeMatchWithoutTheirWrapper(t *testing.T) {
 	}
 }
 
-func TestErrorsAndRejectionsAtKagentsGoRuntimeAreFailedCalls(t *testing.T) {
-	for recording, tool := range map[string]string{"error": "ship", "rejection": "refund"} {
-		t.Run(recording, func(t *testing.T) {
-			count := expect.CountTools(&v1alpha1.JobSpec{}, readKagentRecording(t, recording))
+func TestCallsThatDidNoWorkCountAsFailed(t *testing.T) {
+	tests := map[string]struct {
+		recording string
+		tool      string
+	}{
+		"an error at kagent's Go runtime is a failed call": {
+			recording: "kagent-go-0.10-error",
+			tool:      "ship",
+		},
+		"kagent's rejection is a failed call": {
+			recording: "kagent-go-0.10-rejection",
+			tool:      "refund",
+		},
+		"kagent's placeholder for a pending approval is a failed call": {
+			recording: "kagent-adk-1.0-placeholder",
+			tool:      "refund",
+		},
+		"an exception that ADK's reflect plugin has caught is a failed call": {
+			recording: "adk-2.17-reflected-error",
+			tool:      "refund",
+		},
+	}
 
-			assert.Equal(t, "tools", count.Tools, []v1alpha1.ToolStatus{{Name: tool, Failed: 1}})
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			count := expect.CountTools(&v1alpha1.JobSpec{}, readRecording(t, tc.recording))
+
+			assert.Equal(t, "tools", count.Tools, []v1alpha1.ToolStatus{{Name: tc.tool, Failed: 1}})
 		})
 	}
+}
+
+// In the recording, a run that was started through the server's own API has shipped the order. The job came later in
+// the same thread and called no tool, but the server labels the whole history with the job's task.
+func TestAReportOfLangGraphsEarlierRunIsNoEvidence(t *testing.T) {
+	response := readRecording(t, "langgraph-0.16-earlier-run")
+	response.MessageID = "m-1"
+
+	failure := expect.Check(parseExpectation(t, `{"tools":[{"name":"ship"}]}`), response)
+
+	assert.Contains(t, "failure", fmt.Sprint(failure), "no result of any tool")
 }
 
 func TestTheMemberOutputIsAWrapperOnlyIfItIsAlone(t *testing.T) {
@@ -69,11 +103,12 @@ func TestTheMemberOutputIsAWrapperOnlyIfItIsAlone(t *testing.T) {
 	})
 }
 
-// readKagentRecording returns a task of the Go runtime of kagent 0.10, trimmed to the user messages and tool results.
-func readKagentRecording(t *testing.T, name string) expect.Response {
+// readRecording returns a task of a real framework, in the version that the file's name gives. The tasks of kagent's Go
+// runtime are trimmed to the user messages and tool results.
+func readRecording(t *testing.T, name string) expect.Response {
 	t.Helper()
 
-	recorded, err := os.ReadFile("testdata/kagent-go-0.10-" + name + ".json")
+	recorded, err := os.ReadFile("testdata/" + name + ".json")
 	if err != nil {
 		t.Fatal(err)
 	}
