@@ -5,6 +5,8 @@ package polls
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -158,6 +160,11 @@ func TestReopeningStreams(t *testing.T) {
 			wantMin: 1,
 			wantMax: 1,
 		},
+		"a stream isn't opened again for the same state if a2a-go reports an idle task as not found": {
+			given:   func(agent *fakeAgent) { agent.streamError = recording(agent.t, "a2a-go-0.3.15-subscription") },
+			wantMin: 1,
+			wantMax: 1,
+		},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -180,4 +187,15 @@ func streamedTask(n int) Task {
 	task := polledTask(fmt.Sprint("d-", n), fmt.Sprint("t-", n))
 	task.HasStream = true
 	return task
+}
+
+// recording returns a response of a real framework, in the version that the file's name gives.
+func recording(t *testing.T, name string) string {
+	t.Helper()
+
+	content, err := os.ReadFile(filepath.Join("..", "..", "a2a", "decode", "testdata", name+".json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
 }
