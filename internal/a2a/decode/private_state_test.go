@@ -26,6 +26,15 @@ func TestWithoutPrivateState(t *testing.T) {
 			body: `["adk_actions",{"text":"\"adk_actions\":{\"a\":1}"}]`,
 			want: `["adk_actions",{"text":"\"adk_actions\":{\"a\":1}"}]`,
 		},
+		"ADK's credentials keep only their type and the sign-in link": {
+			body: `{"rawAuthCredential":{"authType":"apiKey","apiKey":"s3cret"},` +
+				`"exchangedAuthCredential":{"oauth2":{"authUri":"https://login.example.com","clientSecret":"s3cret"}}}`,
+			want: `{"rawAuthCredential":{"authType":"apiKey"},"exchangedAuthCredential":{"oauth2":{"authUri":"https://login.example.com"}}}`,
+		},
+		"ADK's credentials are also known in snake case": {
+			body: `{"raw_auth_credential":{"api_key":"s3cret"},"exchanged_auth_credential":{"api_key":"s3cret"}}`,
+			want: `{"raw_auth_credential":{},"exchanged_auth_credential":{}}`,
+		},
 		"a result that is a credential stays whole": {
 			body: `{"adk_actions":null,"data":{"client_secret":"s3cret"}}`,
 			want: `{"adk_actions":null,"data":{"client_secret":"s3cret"}}`,

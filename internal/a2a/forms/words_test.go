@@ -6,6 +6,7 @@ package forms_test
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/tidwall/gjson"
@@ -46,6 +47,12 @@ func TestWordsAreEncodedWhereTheFormLeavesNoDoubt(t *testing.T) {
 			reply:    words("https://shop.example.com/back?code=7&state=QdpL0tDRMIcMaqv39kKkvsExDvvTdC"),
 			path:     "parts.#.data.response.exchangedAuthCredential.oauth2",
 			want:     `[{"authResponseUri":"https://shop.example.com/back?code=7\u0026state=QdpL0tDRMIcMaqv39kKkvsExDvvTdC"}]`,
+		},
+		"ADK's consent is also known by auth_config": {
+			question: strings.ReplaceAll(askAsRecorded(t, "adk-2.17-consent"), `"authConfig"`, `"auth_config"`),
+			reply:    words("https://shop.example.com/back?code=7&state=QdpL0tDRMIcMaqv39kKkvsExDvvTdC"),
+			path:     "parts.#.data.response.exchangedAuthCredential.authType",
+			want:     `["oauth2"]`,
 		},
 		"a decision names LangGraph's interrupt": {
 			question: askAsRecorded(t, "langgraph-0.16-boolean"),
