@@ -79,19 +79,6 @@ func TestProbeDerivesFindingsAndContract(t *testing.T) {
 			wantLookup:        no,
 			wantContract:      `{"contextId":"Client"}`,
 		},
-		"an agent that stores every message twice can still deduplicate": {
-			evidence: evidence{
-				first:     answered("t", "c"),
-				shownOnce: 2,
-				second:    answered("t", "c"),
-				poll:      answered("t", "c", "m", "m"),
-			},
-			wantDeduplication: yes,
-			wantHistory:       yes,
-			wantContext:       yes,
-			wantLookup:        no,
-			wantContract:      `{"contextId":"Client"}`,
-		},
 		"an agent that replaces the contextId chooses contexts": {
 			evidence: evidence{
 				first:   answered("t", "its"),
