@@ -259,6 +259,19 @@ func TestNextStepOfAnAttemptInDoubtWithoutALookup(t *testing.T) {
 			wantReason:  v1alpha1.ReasonOutcomeUnknown,
 			wantMessage: []string{"its contract has no task lookup"},
 		},
+		"quotes the agent's error in Unknown, because VoltAgent reports a model's failure in no other way": {
+			given: func(w *world) {
+				w.SetLookup(v1alpha1.LookupNone)
+				w.Send(wire.Ambiguous)
+				w.Result.Result = agentError("The quota is exhausted.")
+				w.WriteOnce()
+				w.ForgetCalls()
+				w.SetClock(timeout)
+			},
+			wantPhase:   v1alpha1.PhaseUnknown,
+			wantReason:  v1alpha1.ReasonOutcomeUnknown,
+			wantMessage: []string{"The last attempt ended with:", "The quota is exhausted"},
+		},
 		"gives the protocol version as the cause of Unknown if that version has no ListTasks": {
 			given: func(w *world) {
 				w.SetLookup(v1alpha1.LookupNone)
