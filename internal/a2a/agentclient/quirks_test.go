@@ -14,6 +14,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
@@ -82,6 +83,13 @@ func TestVoltAgentsModelErrorLeavesTheMessageInDoubt(t *testing.T) {
 
 	checkOutcome(t, result, wire.Ambiguous, "InternalError")
 	assert.Contains(t, "detail", result.Detail, "The quota is exhausted.")
+}
+
+// The Python SDK 0.3 hangs a task if its subscriber leaves.
+func TestInterfaceOfA2A03HasNoSafeStreams(t *testing.T) {
+	legacy := v1alpha1.AgentInterface{URL: "http://finance.example.com", ProtocolBinding: "JSONRPC", ProtocolVersion: "0.3"}
+
+	assert.Equal(t, "HasSafeStreams", HasSafeStreams(legacy, nil), false)
 }
 
 func TestAG2sTaskIsFoundAlthoughItDoesNotShowTheMessage(t *testing.T) {
