@@ -70,8 +70,8 @@ func (r Response) toolReports() []wire.ToolReport {
 	if task := r.Task; task != nil {
 		lastTurn = len(task.UserMessages)
 
-		// LangGraph's Agent Server 0.16 repeats the earlier messages of a context as the task's own. If the job's
-		// message doesn't show, only the last turn is certain to be its work.
+		// LangGraph's Agent Server 0.16 lists earlier messages of a context as the task's own if they came through its
+		// other API. If the job's message doesn't show, only the last turn is certain to be its work.
 		start := task.IndexOfUserMessage(r.MessageID)
 		if start < 0 {
 			start = lastTurn - 1
