@@ -26,7 +26,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/envtest"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -44,9 +43,11 @@ type lab struct {
 
 	// startControlPlane sets these.
 	config     *rest.Config
-	client     client.WithWatch
-	etcd       *clientv3.Client
 	kubeconfig string
+	etcd       *clientv3.Client
+	// client is an ordinary user's. The admission policies check more of its requests than of admin's.
+	client, admin client.WithWatch
+
 	// manager is nil while no manager should run.
 	manager *manager
 }
@@ -92,35 +93,6 @@ func (l *lab) forEach(workers, n int, do func(i int) error) error {
 	return group.Wait()
 }
 
-// durability says whether etcd syncs each write to the disk, as it does in a cluster.
-type durability bool
-
-const withFsync, withoutFsync durability = true, false
-
-// startControlPlane starts etcd and an API server with the CRDs. Those in the directories otherCRDs replace them.
-func (l *lab) startControlPlane(d durability, otherCRDs ...string) {
-	etcd := &envtest.Etcd{}
-	if d == withFsync {
-		etcd.Configure().Disable("unsafe-no-fsync")
-	}
-	env, err := testenv.Start(etcd)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	l.t.Cleanup(func() { _ = env.Stop() })
-	env.Config.QPS = -1
-	l.config = env.Config
-	_, err = envtest.InstallCRDs(env.Config, envtest.CRDInstallOptions{Paths: otherCRDs, ErrorIfPathMissing: true})
-	l.must(err)
-	l.client, err = client.NewWithWatch(env.Config, client.Options{Scheme: harness.Scheme})
-	l.must(err)
-	l.etcd, err = clientv3.NewFromURL(etcd.URL.String())
-	l.must(err)
-	l.t.Cleanup(func() { _ = l.etcd.Close() })
-	l.kubeconfig = filepath.Join(l.t.TempDir(), "kubeconfig")
-	l.must(os.WriteFile(l.kubeconfig, env.KubeConfig, 0o600))
-}
-
 // build is a manager's binary, and the lab that runs it.
 type build struct {
 	column, path string
@@ -128,15 +100,16 @@ type build struct {
 }
 
 // prepareBuilds returns bin/manager, and the manager of -against if there is one. That one gets its own control plane,
-// because a manager works as it should only with the CRDs of its own checkout.
+// because a manager works as it should only with the CRDs and policies of its own checkout.
 func (l *lab) prepareBuilds(d durability) []build {
 	builds := []build{{"bin/manager", testenv.Binary(l.t, "manager"), l}}
 	if l.against == "" {
 		return builds
 	}
 
-	other := *l
-	other.startControlPlane(d, filepath.Join(filepath.Dir(l.against), "../config/crd/bases"))
+	other, checkout := *l, filepath.Join(filepath.Dir(l.against), "..")
+	other.startBareControlPlane(d, filepath.Join(checkout, "config/crd/bases"))
+	other.installPolicies(checkout)
 
 	return append(builds, build{"against " + l.against, l.against, &other})
 }
@@ -181,18 +154,22 @@ func (l *lab) readUsage() usage {
 func (l *lab) readMetrics() func(prefix string) float64 {
 	metrics, err := l.fetch(http.MethodGet, l.manager.metricsURL, "")
 	l.must(err)
-	return func(prefix string) (sum float64) {
-		series := regexp.MustCompile(`(?m)^`+regexp.QuoteMeta(prefix)+`.* (\S+)$`).FindAllStringSubmatch(metrics, -1)
-		if series == nil {
-			l.t.Fatalf("the manager has no metric %s", prefix)
-		}
-		for _, s := range series {
-			value, err := strconv.ParseFloat(s[1], 64)
-			l.must(err)
-			sum += value
-		}
-		return sum
+	return func(prefix string) float64 { return l.sumSeries(metrics, prefix) }
+}
+
+// sumSeries adds up the series that begin with prefix, in Prometheus's text format. There must be at least one.
+func (l *lab) sumSeries(metrics, prefix string) (sum float64) {
+	series := regexp.MustCompile(`(?m)^`+regexp.QuoteMeta(prefix)+`.* (\S+)$`).FindAllStringSubmatch(metrics, -1)
+	if series == nil {
+		l.t.Fatalf("there is no metric %s", prefix)
 	}
+
+	for _, s := range series {
+		value, err := strconv.ParseFloat(s[1], 64)
+		l.must(err)
+		sum += value
+	}
+	return sum
 }
 
 var httpClient = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: writers}}

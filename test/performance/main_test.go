@@ -21,7 +21,7 @@ func TestBenchmarksReportResultsAtTinySize(t *testing.T) {
 		// wantWrites is the number of writes per Delegation, if the benchmark counts them.
 		wantWrites []float64
 	}{
-		"throughput": {program: "manager", wantRows: 13, wantWrites: []float64{3}}, // journal, bind, finish
+		"throughput": {program: "manager", wantRows: 14, wantWrites: []float64{3}}, // journal, bind, finish
 		"agents":     {program: "manager", wantRows: 9},
 		"crowd":      {program: "manager", wantRows: 10},
 		"scale":      {program: "manager", wantRows: 6},

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
 // writers is the number of concurrent clients that saturates a server.
@@ -30,11 +31,15 @@ var unlimitedAgent = v1alpha1.RemoteAgentSpec{
 	},
 }
 
-// measureThroughput gives each manager one trial in each round. The machine's speed drifts, so the order alternates,
-// and a trial is compared with the API server's write rate before and after it.
+// measureThroughput gives each manager one trial in each round, and bin/manager another one without the admission
+// policies. The machine's speed drifts, so the order alternates, and a trial is compared with the API server's write
+// rate before and after it.
 func (l *lab) measureThroughput() {
 	l.startControlPlane(withFsync)
-	builds := l.prepareBuilds(withFsync)
+	bare := *l
+	bare.startBareControlPlane(withFsync)
+	builds := append(l.prepareBuilds(withFsync), build{"without policies", testenv.Binary(l.t, "manager"), &bare})
+
 	objects := l.createBaseline()
 	l.measureWriteRate(objects) // warms up the API server
 	before := l.measureWriteRate(objects)
@@ -68,9 +73,11 @@ func (l *lab) measureTrial(path, column, namespace string) float64 {
 
 	t.expect = &v1alpha1.Expectation{Text: "reconciled"}
 	writesBefore, before := t.awaitLastWrite(), l.readUsage()
+	serverBefore := l.readAPIServerCPU()
 	start := time.Now()
 	t.delegate(polled, completed, batch...)
 	writesAfter, after := t.awaitLastWrite(), l.readUsage()
+	serverAfter := l.readAPIServerCPU()
 
 	_, end := t.getSpan(completed)
 	n, writes, seconds := float64(len(batch)), float64(writesAfter-writesBefore), end.Sub(start).Seconds()
@@ -84,6 +91,7 @@ func (l *lab) measureTrial(path, column, namespace string) float64 {
 	add("writes per Delegation", writes/n)
 	add("reconciles per Delegation", (after.reconciles-before.reconciles)/n)
 	add("manager's CPU per Delegation, ms", (after.cpuSeconds-before.cpuSeconds)*1000/n)
+	add("API server's CPU per Delegation, ms", (serverAfter-serverBefore)*1000/n)
 	add("peak memory, MiB", after.peakMiB)
 	add("Delegations/s", n/seconds)
 	return (n + writes) / seconds
@@ -98,7 +106,7 @@ func (l *lab) createBaseline() []*v1alpha1.Delegation {
 		d := t.newDelegation(name, polled)
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 		d.Spec.MessageID, d.Spec.ContextID = name, name
-		l.must(l.client.Create(l.ctx, d))
+		l.must(l.admin.Create(l.ctx, d))
 		d.Status = v1alpha1.DelegationStatus{
 			ObservedGeneration: d.Generation, Phase: v1alpha1.PhaseWorking, State: v1alpha1.TaskStateWorking,
 			TaskID: name, ContextID: uuid.NewString(), Attempts: 1, StartTime: &now,
@@ -123,7 +131,7 @@ func (l *lab) measureWriteRate(objects []*v1alpha1.Delegation) float64 {
 		for d := objects[i]; writes.Load() < int64(l.scale(1000)); writes.Add(1) {
 			d.Status.StateTime = new(metav1.NowMicro())
 			d.ManagedFields = nil // the manager sends none either
-			if err := l.client.Status().Update(l.ctx, d); err != nil {
+			if err := l.admin.Status().Update(l.ctx, d); err != nil {
 				return err
 			}
 		}
