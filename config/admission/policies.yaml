@@ -23,6 +23,13 @@ spec:
     matchPolicy: Equivalent
     namespaceSelector: {}
     objectSelector: {}
+  matchConditions:
+  # Only the two rules on immutability apply to a trusted user. The API server evaluates every messageExpression, even
+  # for a request that passes, so this saves most of the policy's work on the manager's own writes.
+  - name: is-not-trusted-or-changes-the-message
+    expression: >-
+      !authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+      || oldObject != null && ['message', 'requestMetadata'].exists(k, dyn(object.spec)[?k] != dyn(oldObject.spec)[?k])
   variables:
   - name: isTrusted
     expression: >-

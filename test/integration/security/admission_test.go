@@ -288,10 +288,12 @@ func TestMessageCannotBeRewrittenByReplacingAKey(t *testing.T) {
 	metadataPatch := mergePatch(`{"spec":{"requestMetadata":{"payee":null,"other":"edda"}}}`)
 
 	const refusal = "message is immutable: nothing was sent"
+	const metadataRefusal = "requestMetadata is immutable"
 	checkOutcomes(t, map[string]outcome{
-		"in requestMetadata":          refused(editor.Patch(t.Context(), job.DeepCopy(), metadataPatch), "requestMetadata is immutable"),
-		"in data by an editor":        refused(editor.Patch(t.Context(), job.DeepCopy(), dataPatch), refusal),
-		"in data by an administrator": refused(s.Client.Patch(t.Context(), job.DeepCopy(), dataPatch), refusal),
+		"in requestMetadata by an editor":        refused(editor.Patch(t.Context(), job.DeepCopy(), metadataPatch), metadataRefusal),
+		"in requestMetadata by an administrator": refused(s.Client.Patch(t.Context(), job.DeepCopy(), metadataPatch), metadataRefusal),
+		"in data by an editor":                   refused(editor.Patch(t.Context(), job.DeepCopy(), dataPatch), refusal),
+		"in data by an administrator":            refused(s.Client.Patch(t.Context(), job.DeepCopy(), dataPatch), refusal),
 	})
 }
 
