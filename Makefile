@@ -28,9 +28,9 @@ export K8S ?=
 LIBRARY := github.com/delegation-dev/delegation-operator/pkg/idempotency
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. By default make test leaves out the
 # SLOW_SUITES, and runs only the core of the other long ones; CI runs everything. The LONG_PACKAGES start first.
-SLOW_SUITES := e2e|interop|performance|integration/(bucket|faults|gitops|install|proxy|web)
-LONG_PACKAGES := ./test/integration/{manager,security} ./test/simulation ./test/integration/{plugin,api} ./test/{conformance,util/controlplane} ./internal/results
-TEST_PACKAGES ?= $(LONG_PACKAGES) $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/test/($(SLOW_SUITES))')) $(LIBRARY)/...
+SLOW_SUITES := internal/(kube/streamlist|results)|test/(conformance|e2e|interop|performance|util/controlplane)|test/integration/(alerts|api|bucket|faults|gitops|install|proxy|web)
+LONG_PACKAGES := ./test/integration/{manager,security} ./test/simulation ./test/integration/plugin ./controllers/delegation
+TEST_PACKAGES ?= $(LONG_PACKAGES) $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/($(SLOW_SUITES))')) $(LIBRARY)/...
 # The suites wait a lot, so a short run tests one package more than there are CPUs.
 TEST_SCOPE ?= $(if $(filter true,$(CI)),,-short -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 # Fewer garbage collections trade memory for CPU time, in the compiler and in the API servers of the tests.
@@ -65,7 +65,7 @@ build: ## Build the programs of cmd/ and the demo's agent into bin/.
 	$(FEWER_COLLECTIONS) go build -o $(BIN)/ ./cmd/... ./examples/finance/cmd/...
 
 .PHONY: test
-test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES) $(TOOLS)/argocd) ## Run all unit tests, and the core of the integration tests.
+test: control-plane build $(if $(filter true,$(CI)),interop-deps $(BROWSER_MODULES) $(TOOLS)/argocd) ## Run the quick unit tests, and the core of the integration tests.
 	@hack/missing-tools.sh
 	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=30m $(TEST_SCOPE) $(TEST_FLAGS) $(TEST_PACKAGES)
 

@@ -19,5 +19,5 @@ command -v jq >/dev/null || missing jq 'apt-get install jq'
 command -v tinyproxy >/dev/null || missing tinyproxy 'apt-get install tinyproxy-bin'
 [[ -e bin/k8s/kube-controller-manager ]] || missing kube-controller-manager 'install micromamba and run make clean'
 if [[ ${CI:-} != true ]]; then
-	echo "left out by default: most integration tests of the manager, the plugin and the policies, and all of crashes, installation, GitOps, the web UI, the proxy and other SDKs. To include them: make test-all"
+	echo "left out by default: slow unit tests, most integration tests of the manager, the plugin and the policies, and all of the API, stored results, crashes, installation, GitOps, the web UI, the proxy and other SDKs. To include them: make test-all"
 fi

@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	schedulesFlag = flag.Int("schedules", 100, "how many schedules TestRandomSchedules plays; a tenth with -short")
+	schedulesFlag = flag.Int("schedules", 100, "how many schedules TestRandomSchedules plays; 3 with -short")
 	durationFlag  = flag.Duration("duration", 0, "how long TestRandomSchedules plays, instead of -schedules")
 )
 
@@ -36,7 +36,7 @@ func needsMoreSchedules(played int, elapsed time.Duration) bool {
 	case *durationFlag != 0:
 		return elapsed < *durationFlag
 	case testing.Short():
-		return played < max(*schedulesFlag/10, 1)
+		return played < min(*schedulesFlag, 3)
 	default:
 		return played < *schedulesFlag
 	}

@@ -47,47 +47,47 @@ func TestCrashDuringTheStartDoesNotStopTheClock(t *testing.T) {
 	}).failIfBroken(t, *seedFlag)
 }
 
+// shortScenarios are those of make test. They cover the delivery of a message, and take a few seconds.
 func shortScenarios() map[string]func(*world) {
 	return mergeScenarios(
+		crashScenarios,
+		questionScenarios,
+		receiptScenarios,
+		recoveryScenarios,
+		sendScenarios,
+	)
+}
+
+func allScenarios() map[string]func(*world) {
+	return mergeScenarios(
+		shortScenarios(),
 		authorScenarios,
 		backfillScenarios,
 		breakerScenarios,
 		cardScenarios,
-		crashScenarios,
+		deadlineScenarios,
+		deployScenarios,
+		drainScenarios,
 		endingScenarios,
 		errorScenarios,
+		fairnessScenarios,
 		formScenarios,
+		inputTimeoutScenarios,
 		lifecycleScenarios,
 		pollScenarios,
-		questionScenarios,
+		queueScenarios,
+		rateLimitScenarios,
 		readinessScenarios,
-		receiptScenarios,
-		recoveryScenarios,
 		removalScenarios,
 		renameScenarios,
 		replicaScenarios,
 		rollbackScenarios,
-		sendScenarios,
+		scheduleScenarios,
 		siblingScenarios,
+		slowScenarios,
 		summaryScenarios,
 		toolScenarios(),
 		verdictScenarios(),
-	)
-}
-
-// allScenarios adds the groups that have large batches or last for hours. They take three quarters of the time.
-func allScenarios() map[string]func(*world) {
-	return mergeScenarios(
-		shortScenarios(),
-		deadlineScenarios,
-		deployScenarios,
-		drainScenarios,
-		fairnessScenarios,
-		inputTimeoutScenarios,
-		queueScenarios,
-		rateLimitScenarios,
-		scheduleScenarios,
-		slowScenarios,
 		wordsInDoubtScenarios(),
 	)
 }

@@ -160,6 +160,10 @@ var unsimulated = map[v1alpha1.Reason]string{
 }
 
 func TestSuggestedStepMovesTheJob(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates each kind of stall")
+	}
+
 	for reason, test := range stalls {
 		t.Run(string(reason), func(t *testing.T) {
 			play(t, *seedFlag, func(w *world) {

@@ -22,6 +22,10 @@ import (
 
 // Whatever an agent sends, a call ends and takes no more than its share of memory.
 func TestEndlessResponses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads very large responses")
+	}
+
 	tests := map[string]struct {
 		agent    *testAgent
 		wantCode string
@@ -83,6 +87,10 @@ func TestResponseThatTricklesInEndsWithTheCallsContext(t *testing.T) {
 
 // 30 KB of gzip can hold millions of values, and each decoded value takes far more memory than its text.
 func TestResponseWithMillionsOfValuesTakesLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads very large responses")
+	}
+
 	tests := map[string]struct {
 		// members are those of the response. %s stands for the repeated value.
 		members     string
@@ -145,6 +153,10 @@ func trickle(beginning string) agentHandler {
 }
 
 func TestManySmallElementsTakeLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads very large responses")
+	}
+
 	elements := strings.Repeat(`{},`, maxResponseValues/2-100) + `{}`
 
 	tests := map[string]struct {
@@ -170,6 +182,10 @@ func TestManySmallElementsTakeLittleMemory(t *testing.T) {
 }
 
 func TestStateOfAnOversizedTask(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads very large responses")
+	}
+
 	const status = `"status":{"state":"completed"}`
 	artifacts := `"artifacts":[{"artifactId":"a","parts":[{"text":"` + strings.Repeat("x", maxResponseBytes) + `"}]}]`
 

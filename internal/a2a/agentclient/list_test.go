@@ -122,6 +122,10 @@ func TestAnEndedTaskWhoseHistoryFillsTheLengthIsReadAgainWithoutOne(t *testing.T
 }
 
 func TestPageWithTooManyTasksIsIncompleteAndTakesLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads very large responses")
+	}
+
 	tasks := strings.Repeat(`{"id":"t"},`, 3*decode.MaxTasksListed) + `{"id":"t"}`
 	client := connect(t, serveBody(t, 200, rpcResult(`{"tasks":[`+tasks+`]}`)))
 

@@ -25,7 +25,7 @@ var (
 func TestSimulation(t *testing.T) {
 	count := *schedulesFlag
 	if testing.Short() {
-		count = min(count, 300)
+		count = min(count, 100)
 	}
 
 	var hooks defectHooks

@@ -25,7 +25,6 @@ func TestMain(m *testing.M) {
 		TestRecreatedDelegationFindsItsTask,
 		TestOneOfTwoRepliesIsSentAndTheOtherRejected,
 		TestDeletionFindsAndCancelsATaskWhoseResponseWasLost,
-		TestTenantCannotReachAnotherTenantsTask,
 		TestEqualIDsOfDifferentNamespacesStayApart,
 	)
 

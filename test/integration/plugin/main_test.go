@@ -26,11 +26,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	testenv.SelectShortTests(
-		TestPluginAloneLeadsFromTheFirstMessageToARevision,
-		TestTwoCommandsLeadFromNothingToAResult,
-		TestManifestForGitHoldsItsMessageIDAndCanBeAppliedTwice,
-	)
+	testenv.SelectShortTests(TestPluginAloneLeadsFromTheFirstMessageToARevision)
 
 	os.Exit(testenv.Run(m, func(c *rest.Config) {
 		config = c
