@@ -142,7 +142,11 @@ func (r *Reconciler) enqueueIfReady(d *v1alpha1.Delegation) {
 
 	switch d.Status.Delivery.Internal.WaitsFor {
 	case v1alpha1.WaitsForAdmission:
-		r.Budgets.Admission.Enqueue(admission.JobOf(d))
+		// After a crash, this status can be older than an attempt. In the queue, that attempt's task wouldn't count.
+		mayHaveTask := outbox.UsageOf(record.Summarize(d)).TaskUntil.After(r.Clock.Now())
+		if !mayHaveTask {
+			r.Budgets.Admission.Enqueue(admission.JobOf(d))
+		}
 	case "", v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForResumption:
 		if !d.Status.Phase.Finished() && record.Read(d).Delivery == record.Fresh {
 			r.Budgets.Admission.Enqueue(admission.JobOf(d))
