@@ -32,7 +32,7 @@ func (rc *reconciliation) judgeResponses() {
 }
 
 func judge(job *v1alpha1.Delegation, response *outbox.CallResult) *outbox.Verdict {
-	evidence := expect.Response{Result: &response.Result, MessageID: record.Read(job).SentMessageID()}
+	evidence := expect.NewResponse(&response.Result, record.Read(job).SentMessageID())
 	count := expect.CountTools(&job.Spec.JobSpec, evidence)
 
 	verdict := &outbox.Verdict{
@@ -46,7 +46,9 @@ func judge(job *v1alpha1.Delegation, response *outbox.CallResult) *outbox.Verdic
 		return verdict
 	}
 
-	evidence.MainResult = results.MainContent(&response.Result, results.EarlierTurns(&job.Status))
+	if expect.NeedsMainResult(job.Spec.Expect) {
+		evidence.MainResult = results.MainContent(&response.Result, results.EarlierTurns(&job.Status))
+	}
 	if failure := expect.Check(job.Spec.Expect, evidence); failure != nil {
 		verdict.Unmet = failure.Cause
 		verdict.ToolResults = failure.Tools

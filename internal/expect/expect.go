@@ -21,14 +21,23 @@ const MaxBytes = 8 << 10
 // ErrTooLarge indicates that an expectation exceeds MaxBytes.
 var ErrTooLarge = errors.New("spec.expect has more than 8 KiB; keep only the members that prove the work")
 
-// Response is a response with an agent's last word on a job.
+// Response is a response with an agent's last word on a job. Create it with [NewResponse].
 type Response struct {
 	// Result has a task that has ended, or a direct message.
 	*wire.Result
-	// MainResult is the content of the main result. It is empty if there is none, and only Check reads it.
+	// MainResult is the content of the main result. It is empty if there is none. See [NeedsMainResult].
 	MainResult []byte
-	// MessageID is the id of the job's message. What the history shows before it is no evidence.
-	MessageID string
+
+	messageID string
+	tools     []toolResult
+}
+
+// NewResponse reads the tools' results in a response, for both [CountTools] and [Check]. messageID is the id of the
+// job's message. What the history shows before it is no evidence.
+func NewResponse(result *wire.Result, messageID string) Response {
+	response := Response{Result: result, messageID: messageID}
+	response.tools = response.toolResults()
+	return response
 }
 
 // Failure describes the first part of an expectation that doesn't hold.
@@ -60,6 +69,11 @@ func Check(expected *v1alpha1.Expectation, response Response) *Failure {
 		return &Failure{Cause: "its result lacks the expected text"}
 	}
 	return nil
+}
+
+// NeedsMainResult reports whether Check reads Response.MainResult, which takes a pass over all results to find.
+func NeedsMainResult(expected *v1alpha1.Expectation) bool {
+	return expected.Text != "" || expected.Data != nil
 }
 
 // Validate returns ErrTooLarge if an expectation, which may be nil, is too large. The API server can't check that.
@@ -106,7 +120,7 @@ func (r Response) LatestReply() wire.Intent {
 	}
 
 	// Whatever the job's own message says, it rejects nothing.
-	isOwnMessage := task.IndexOfUserMessage(r.MessageID) == len(task.UserMessages)-1
+	isOwnMessage := task.IndexOfUserMessage(r.messageID) == len(task.UserMessages)-1
 	if isOwnMessage && task.LastMessage != "" {
 		return wire.Proceeds
 	}

@@ -251,10 +251,10 @@ func TestTheToolsOfLangGraphsAgentServerAreRead(t *testing.T) {
 	assert.Same(t, "error", err, nil)
 	result := decode.TaskResult(gjson.ParseBytes(recorded), "")
 
-	failure := expect.Check(parseExpectation(t, `{"tools":[{"name":"ship","response":{"a":1}}]}`), expect.Response{Result: &result})
+	failure := expect.Check(parseExpectation(t, `{"tools":[{"name":"ship","response":{"a":1}}]}`), expect.NewResponse(&result, ""))
 
 	assert.Contains(t, "tools", string(failure.Tools), `{"name":"ship","response":{`)
-	assert.Same(t, "the latest reply, which this server hides", expect.Response{Result: &result}.LatestReply(), "")
+	assert.Same(t, "the latest reply, which this server hides", expect.NewResponse(&result, "").LatestReply(), "")
 }
 
 // BenchmarkEvidence reads responses of 3 MiB, in shapes that are expensive to decode. Every job pays for counting, so
@@ -278,7 +278,7 @@ func BenchmarkEvidence(b *testing.B) {
 
 	for name, bc := range benchmarks {
 		spec := &v1alpha1.JobSpec{Expect: parseExpectation(b, bc.expect)}
-		response := readResponse(bc.task)
+		result := decodeTask(bc.task)
 
 		b.Run(name+"/decode", func(b *testing.B) {
 			for b.Loop() {
@@ -287,13 +287,16 @@ func BenchmarkEvidence(b *testing.B) {
 		})
 		b.Run(name+"/count", func(b *testing.B) {
 			for b.Loop() {
-				expect.CountTools(&v1alpha1.JobSpec{}, response)
+				expect.CountTools(&v1alpha1.JobSpec{}, expect.NewResponse(&result, "m-1"))
 			}
 		})
 		b.Run(name+"/count and check", func(b *testing.B) {
 			for b.Loop() {
+				response := expect.NewResponse(&result, "m-1")
 				expect.CountTools(spec, response)
-				response.MainResult = results.MainContent(response.Result, nil)
+				if expect.NeedsMainResult(spec.Expect) {
+					response.MainResult = results.MainContent(response.Result, nil)
+				}
 				if expect.Check(spec.Expect, response) == nil {
 					b.Fatal("the expectation is met; want all of the response to be searched")
 				}
@@ -332,7 +335,10 @@ func parseExpectation(tb testing.TB, text string) *v1alpha1.Expectation {
 // readResponse decodes a completed task with the given JSON members, as the client does.
 func readResponse(members string) expect.Response {
 	result := decodeTask(members)
-	return expect.Response{Result: &result, MainResult: results.MainContent(&result, nil), MessageID: "m-1"}
+
+	response := expect.NewResponse(&result, "m-1")
+	response.MainResult = results.MainContent(&result, nil)
+	return response
 }
 
 func decodeTask(members string) wire.Result {

@@ -72,7 +72,7 @@ func (r Response) toolReports() []wire.ToolReport {
 
 		// LangGraph's Agent Server 0.16 lists earlier messages of a context as the task's own if they came through its
 		// other API. If the job's message doesn't show, only the last turn is certain to be its work.
-		start := task.IndexOfUserMessage(r.MessageID)
+		start := task.IndexOfUserMessage(r.messageID)
 		if start < 0 {
 			start = lastTurn - 1
 		}

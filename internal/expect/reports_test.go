@@ -82,7 +82,7 @@ func TestCallsThatDidNoWorkCountAsFailed(t *testing.T) {
 // the same thread and called no tool, but the server labels the whole history with the job's task.
 func TestAReportOfLangGraphsEarlierRunIsNoEvidence(t *testing.T) {
 	response := readRecording(t, "langgraph-0.16-earlier-run")
-	response.MessageID = "m-1"
+	response = expect.NewResponse(response.Result, "m-1")
 
 	failure := expect.Check(parseExpectation(t, `{"tools":[{"name":"ship"}]}`), response)
 
@@ -115,5 +115,5 @@ func readRecording(t *testing.T, name string) expect.Response {
 
 	task := gjson.ParseBytes(recorded)
 	result := decode.TaskResult(task, "")
-	return expect.Response{Result: &result, MessageID: task.Get("history.0.messageId").Str}
+	return expect.NewResponse(&result, task.Get("history.0.messageId").Str)
 }

@@ -39,8 +39,7 @@ func CountTools(spec *v1alpha1.JobSpec, response Response) ToolCount {
 		expected = spec.Expect.Tools
 	}
 
-	results := response.toolResults()
-	tools := countCalls(results)
+	tools := countCalls(response.tools)
 
 	// A model can invent a name, and so put data into it. The call of such a tool never succeeds.
 	hidesData := spec.Output.Store == v1alpha1.OutputNone || spec.Output.Store == v1alpha1.OutputBucket
@@ -58,7 +57,7 @@ func CountTools(spec *v1alpha1.JobSpec, response Response) ToolCount {
 	listed := append(named, others...)
 	return ToolCount{
 		Tools:        listed[:min(len(listed), maxTools)],
-		MatchedError: findMatchedError(expected, results),
+		MatchedError: findMatchedError(expected, response.tools),
 	}
 }
 
@@ -101,11 +100,16 @@ func isExpected(expected []v1alpha1.ExpectedTool, name string) bool {
 
 // findMatchedError returns the value for ToolCount.MatchedError.
 func findMatchedError(expected []v1alpha1.ExpectedTool, results []toolResult) string {
-	for _, tool := range expected {
-		fits := newToolMatcher(tool)
-		isMatchedError := func(result toolResult) bool { return result.failed && fits(result) }
+	var failures []toolResult
+	for _, result := range results {
+		if result.failed {
+			failures = append(failures, result)
+		}
+	}
+	distinct := distinctResults(failures, expected)
 
-		if !tool.IsNameOnly() && slices.ContainsFunc(results, isMatchedError) {
+	for _, tool := range expected {
+		if !tool.IsNameOnly() && slices.ContainsFunc(distinct, newToolMatcher(tool)) {
 			return tool.Name
 		}
 	}
@@ -118,14 +122,14 @@ func checkTools(expected []v1alpha1.ExpectedTool, response Response) *Failure {
 		return nil
 	}
 
-	results := response.toolResults()
+	results := distinctResults(response.tools, expected)
 	if len(results) == 0 {
 		return &Failure{Cause: "no result of any tool was reported"}
 	}
 
 	for _, tool := range expected {
 		fits := newToolMatcher(tool)
-		isEvidence := func(result toolResult) bool { return !result.failed && fits(result) }
+		isEvidence := func(result distinctResult) bool { return !result.Error && fits(result) }
 		if slices.ContainsFunc(results, isEvidence) {
 			continue
 		}
@@ -134,46 +138,46 @@ func checkTools(expected []v1alpha1.ExpectedTool, response Response) *Failure {
 		if tool.IsNameOnly() {
 			cause = "no call of the tool " + tool.Name + " has succeeded"
 		}
-		return &Failure{Cause: cause, Tools: encodeToolResults(results, expected)}
+		return &Failure{Cause: cause, Tools: encodeToolResults(results)}
 	}
 	return nil
 }
 
 // newToolMatcher returns a predicate for the results that have the name, the pattern and the text of an expected tool.
-func newToolMatcher(tool v1alpha1.ExpectedTool) func(toolResult) bool {
+func newToolMatcher(tool v1alpha1.ExpectedTool) func(distinctResult) bool {
 	var pattern any
 	if tool.Response != nil {
 		pattern = parsePattern(tool.Response.Raw)
 	}
 
-	return func(result toolResult) bool {
-		if result.name != tool.Name || !strings.Contains(result.value.Str, tool.Text) {
+	return func(result distinctResult) bool {
+		if result.Name != tool.Name || !strings.Contains(result.text, tool.Text) {
 			return false
 		}
-		return tool.Response == nil || matches(pattern, result.object())
+		return tool.Response == nil || matches(pattern, result.Response)
 	}
 }
 
-// shownResult is an element of Failure.Tools.
-type shownResult struct {
+// distinctResult is a tool's result as it is compared with an expectation, and as Failure.Tools shows it.
+type distinctResult struct {
 	Name string `json:"name"`
 	// Response is a JSON object. It is nil for a tool that the expectation doesn't name.
 	Response jsontext.Value `json:"response,omitzero"`
 	Error    bool           `json:"error,omitzero"`
+
+	// text is empty unless the tool has returned a text.
+	text string
 }
 
-// encodeOptions keep a response's strings as the tool wrote them, since a user may copy them into a pattern.
-var encodeOptions = json.JoinOptions(json.JoinOptions(leniently...), jsontext.PreserveRawStrings(true))
-
-// encodeToolResults returns a JSON list with one distinct result on each line.
-func encodeToolResults(results []toolResult, expected []v1alpha1.ExpectedTool) []byte {
+// distinctResults returns each result of the expected tools once, and each other tool's name once.
+func distinctResults(results []toolResult, expected []v1alpha1.ExpectedTool) []distinctResult {
 	type identity struct {
 		name, value string
 		failed      bool
 	}
 	seen := map[identity]bool{}
 
-	var lines [][]byte
+	var distinct []distinctResult
 	for _, result := range results {
 		id := identity{name: result.name}
 		hasContent := isExpected(expected, result.name)
@@ -185,17 +189,30 @@ func encodeToolResults(results []toolResult, expected []v1alpha1.ExpectedTool) [
 		}
 		seen[id] = true
 
-		shown := shownResult{Name: id.name, Error: id.failed}
+		entry := distinctResult{Name: id.name, Error: id.failed}
 		if hasContent {
-			shown.Response = result.object()
+			entry.Response = result.object()
+			entry.text = result.value.Str
 		}
-		lines = append(lines, shown.encode())
+		distinct = append(distinct, entry)
+	}
+	return distinct
+}
+
+// encodeOptions keep a response's strings as the tool wrote them, since a user may copy them into a pattern.
+var encodeOptions = json.JoinOptions(json.JoinOptions(leniently...), jsontext.PreserveRawStrings(true))
+
+// encodeToolResults returns a JSON list with one result on each line.
+func encodeToolResults(results []distinctResult) []byte {
+	lines := make([][]byte, len(results))
+	for i, result := range results {
+		lines[i] = result.encode()
 	}
 
 	return slices.Concat([]byte("["), bytes.Join(lines, []byte(",\n")), []byte("]"))
 }
 
-func (r shownResult) encode() []byte {
+func (r distinctResult) encode() []byte {
 	line, err := json.Marshal(r, encodeOptions)
 	if err != nil {
 		// The response is malformed, so it has matched nothing.
