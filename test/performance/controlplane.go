@@ -89,7 +89,8 @@ func (l *lab) addUser(env *envtest.Environment) client.WithWatch {
 
 // installPolicies applies the admission policies of a checkout, and waits until they are in force.
 func (l *lab) installPolicies(checkout string) {
-	kubectl, policies := filepath.Join(testenv.Assets(l.t), "kubectl"), filepath.Join(checkout, "config/admission")
+	kubectl := filepath.Join(testenv.Assets(l.t), "kubectl")
+	policies := filepath.Join(checkout, "config/admission")
 	apply := exec.CommandContext(l.ctx, kubectl, "--kubeconfig", l.kubeconfig, "apply", "-k", policies)
 	if output, err := apply.CombinedOutput(); err != nil {
 		l.must(fmt.Errorf("applying %s: %w: %s", policies, err, output))

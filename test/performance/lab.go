@@ -107,7 +107,8 @@ func (l *lab) prepareBuilds(d durability) []build {
 		return builds
 	}
 
-	other, checkout := *l, filepath.Join(filepath.Dir(l.against), "..")
+	checkout := filepath.Join(filepath.Dir(l.against), "..")
+	other := *l
 	other.startBareControlPlane(d, filepath.Join(checkout, "config/crd/bases"))
 	other.installPolicies(checkout)
 
