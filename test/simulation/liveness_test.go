@@ -470,33 +470,36 @@ func needsAttention(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase == v1alpha1.PhaseUnknown || d.Status.Reason() == v1alpha1.ReasonAgentError
 }
 
-// checkSchedulesContinue checks that each schedule had recently created a run when the on-call user suspended it.
+// checkSchedulesContinue checks that each frequent schedule had recently created a run when a user suspended it.
 func (h *history) checkSchedulesContinue() {
 	for _, v := range h.versions {
 		isChangedByUser := v.event == watch.Modified && !v.by.isManager()
-		if v.key.resource != schedules || !isChangedByUser {
+		if v.key.resource != schedules || !isChangedByUser || v.field("spec.schedule").Str != everyTwoMinutes {
 			continue
 		}
 
-		if h.hasStoppedRunning(v.key.name, v.at) {
+		if h.hasStoppedRunning(v) {
 			h.violate(promiseSchedule, "%s has created no run in the %s before %s", v.key, runsWithin, h.when(v.at))
 		}
 	}
 }
 
-// hasStoppedRunning reports whether the latest run of a schedule was created long before a time, and can't have held up
-// the next one by being slow, queued or waiting for the on-call user.
-func (h *history) hasStoppedRunning(schedule string, at time.Time) bool {
+// hasStoppedRunning reports whether a schedule's latest run was created long before this version of the schedule,
+// although no run held up the next one. Any unfinished run can do that, including an old one that a user has retried.
+func (h *history) hasStoppedRunning(schedule *version) bool {
 	var latest *job
 	for _, j := range h.jobs {
-		if j.last().Labels[v1alpha1.ScheduleLabel] == schedule && j.created().Before(at) {
-			latest = j
+		if j.last().Labels[v1alpha1.ScheduleLabel] != schedule.key.name || !j.created().Before(schedule.at) {
+			continue
+		}
+		latest = j
+
+		wasUnfinished := j.unfinishedAt(schedule.at) != nil || j.unfinishedAt(schedule.at.Add(-runsWithin/2)) != nil
+		if wasUnfinished && !allowsOverlap(schedule) {
+			return false
 		}
 	}
-	if latest == nil {
-		return false // a scenario may change a schedule before its first run
-	}
 
-	mayHoldUpNext := latest.unfinishedAt(at) != nil || latest.unfinishedAt(at.Add(-runsWithin/2)) != nil
-	return !mayHoldUpNext && at.Sub(latest.created()) > runsWithin
+	// A scenario may change a schedule before its first run.
+	return latest != nil && schedule.at.Sub(latest.created()) > runsWithin
 }

@@ -164,10 +164,12 @@ func (a *agent) submitBatch(namespace string, count int, s script, options ...op
 	}
 }
 
+const everyTwoMinutes = "*/2 * * * *"
+
 // schedule creates a DelegationSchedule with the name of its script, which is due every two minutes.
 func (a *agent) schedule(namespace string, s script, policy v1alpha1.ConcurrencyPolicy) {
 	a.w.create(schedules, namespace, s.Name, nil, v1alpha1.DelegationScheduleSpec{
-		Schedule:          "*/2 * * * *",
+		Schedule:          everyTwoMinutes,
 		ConcurrencyPolicy: policy,
 		Template:          v1alpha1.DelegationTemplate{Spec: a.newJob(s)},
 	})
