@@ -8,6 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2aclient"
+
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
 // The files in testdata are responses of real frameworks to a request with the id 1, in the versions that their names give.
@@ -46,6 +51,20 @@ func TestVoltAgentsParseErrorKeepsMessageInDoubt(t *testing.T) {
 
 	duplicate.wantReason(t, reasonOutcomeUnknown)
 	agent.wantExecutions(t, 1)
+}
+
+func TestGoSDKsClientGetsTheReasonOfAnError(t *testing.T) {
+	proxy := startProxy(t, startAgent(t, nil).url)
+	rpcSend.send(t, proxy, hello).wantAnyTask(t)
+	changed := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewTextPart("else"))
+	changed.ID = "m-1"
+	client := a2aclient.NewJSONRPCTransport(proxy+rpcSend.path, nil)
+
+	_, err := client.SendMessage(t.Context(), a2aclient.ServiceParams{"A2A-Version": {"1.0"}}, &a2a.SendMessageRequest{Message: changed})
+
+	if got := dedup.Reason(err); got != reasonMismatch {
+		t.Errorf("got the reason %q from %v, want %q", got, err, reasonMismatch)
+	}
 }
 
 func recording(t *testing.T, name string) string {

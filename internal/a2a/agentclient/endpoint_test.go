@@ -122,7 +122,6 @@ func TestSelectInterfaceNormalizesNames(t *testing.T) {
 		{binding: "JSONRPC", version: "0.3", wantBinding: "JSONRPC", wantVersion: "0.3"},
 		{binding: "JSONRPC", version: "0.3.0", wantBinding: "JSONRPC", wantVersion: "0.3"},
 		{binding: "JSONRPC", version: "v0.2.6", wantBinding: "JSONRPC", wantVersion: "0.3"},
-		{binding: "JSONRPC", version: "0.1.0", wantBinding: "JSONRPC", wantVersion: "0.3"},
 		{binding: "JSONRPC", version: "0.30", wantBinding: "JSONRPC", wantVersion: "0.3"},
 	}
 

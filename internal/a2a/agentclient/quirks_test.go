@@ -75,6 +75,32 @@ func TestMastraIsAskedForTheCardThatOffersA2A10(t *testing.T) {
 	assert.Equal(t, "versions", versions, []string{"0.3", "1.0"})
 }
 
+func TestBeeAIIsCalledWithA2A03AlthoughItsCardOffers01(t *testing.T) {
+	const origin = "http://127.0.0.1:9999"
+	card := mustDecodeCard(t, recording(t, "beeai-js-0.1.30-card"))
+	card.Status.URL = origin + wellKnown
+
+	checkSelects(t, card, &v1alpha1.RemoteAgent{}, agentInterface("JSONRPC", "0.3", origin))
+}
+
+func TestA2A02GetsOutputModesEvenIfTheJobHasNone(t *testing.T) {
+	agent := serveBody(t, http.StatusServiceUnavailable, "")
+
+	send(t, connect(t, agent, withLegacy))
+
+	assert.Equal(t, "acceptedOutputModes", agent.firstRequest(t).param("configuration.acceptedOutputModes").Raw, "[]")
+}
+
+func TestAgentCoreGetsTheSessionInAHeader(t *testing.T) {
+	const header = "X-Amzn-Bedrock-AgentCore-Runtime-Session-Id"
+	agent := serveBody(t, http.StatusServiceUnavailable, "")
+	client := connect(t, agent, func(c *Config) { c.SessionHeader = header })
+
+	client.With(CallOptions{Session: "s-1"}).GetTask(t.Context(), "t-1")
+
+	assert.Equal(t, "session", agent.firstRequest(t).Header.Get(header), "s-1")
+}
+
 // The status is 400, but tools may have run before the model failed.
 func TestVoltAgentsModelErrorLeavesTheMessageInDoubt(t *testing.T) {
 	agent := serveBody(t, http.StatusBadRequest, rpcError(recording(t, "voltagent-2.10-model-error")))
