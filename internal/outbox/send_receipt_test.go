@@ -330,6 +330,22 @@ func TestARecordedOutcomeDoesNotExpireTheNewJobAtOnce(t *testing.T) {
 	}
 }
 
+func TestAJobThatInheritsADecisionIsNoLongerPending(t *testing.T) {
+	deleted := newWorld(t)
+	deleted.FailAfterPayment()
+	deleted.Settle()
+	deleted.ResolveTask(v1alpha1.ResolutionDone, defaultTaskID)
+	deleted.Settle()
+
+	w := reapplyAfterDeletion(deleted)
+	w.Delegation.Status.Phase = v1alpha1.PhasePending // it has waited for the deletion
+	resumeFromReceipt(w)
+
+	w.WriteOnce()
+
+	assert.Equal(t, "phase", w.Delegation.Status.Phase, v1alpha1.PhaseSending)
+}
+
 func TestTheMessageIsBuiltBeforeItIsComparedWithTheTaskOfAReceipt(t *testing.T) {
 	deleted := newWorld(t)
 	deleted.BindTask(v1alpha1.TaskStateWorking)
