@@ -90,6 +90,14 @@ func TestUsageOf(t *testing.T) {
 		"a task that waits for a reply doesn't count": {
 			given: func(w *world) { w.BindTask(v1alpha1.TaskStateInputRequired) },
 		},
+		"a task whose question can't be stored doesn't count": {
+			given: func(w *world) {
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.Poll(askingTask("Pay?"))
+				w.Result.StoreError = "the bucket is down"
+				w.Settle()
+			},
+		},
 		"a completed task doesn't count": {
 			given: func(w *world) { w.BindTask(v1alpha1.TaskStateCompleted) },
 		},
