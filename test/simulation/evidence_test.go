@@ -118,6 +118,16 @@ func expectsTool(d *v1alpha1.Delegation) bool {
 	return d.Spec.Expect != nil && len(d.Spec.Expect.Tools) > 0
 }
 
+// expectsPayment reports whether a task that has paid meets a job's expectation.
+func expectsPayment(d *v1alpha1.Delegation) bool {
+	text := d.Spec.Expect.Text
+	return text == "" || text == textEvidence.expectation().Text
+}
+
+func (t traits) neverShowsHistory() bool {
+	return t.respondsWithoutHistory && t.failsPolls
+}
+
 // hasUnmetExpectation reports whether a job has failed although the agent has reported success.
 func hasUnmetExpectation(d *v1alpha1.Delegation) bool {
 	return d.Status.Reason() == v1alpha1.ReasonExpectationNotMet || isApprovalRejected(d)
@@ -176,7 +186,7 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	var isTrue bool
 	switch d.Status.Reason() {
 	case v1alpha1.ReasonExpectationNotMet:
-		isTrue = !t.hasPaidAt(v.at)
+		isTrue = !t.hasPaidAt(v.at) || !expectsPayment(d) || t.agent.neverShowsHistory()
 	case v1alpha1.ReasonApprovalRejected:
 		isTrue = t.isRejected() && !ranExpectedTool
 	case v1alpha1.ReasonFailedAfterWork:
