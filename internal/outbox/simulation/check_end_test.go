@@ -90,7 +90,7 @@ func (s *sim) problemOfFinished(id int, d *v1alpha1.Delegation) string {
 		return "a request for a retry isn't carried out"
 	case canBeOverruled(d) && isResolvedAsDone(d) && record.Read(d).ExplainRefusedResolution(*d.Spec.Resolution) == "":
 		return "a user's resolution isn't carried out"
-	case d.Status.State == v1alpha1.TaskStateFailed && s.isRetryOwed(id, d):
+	case d.Status.State == v1alpha1.TaskStateFailed && d.Status.Phase != v1alpha1.PhaseCompleted && s.isRetryOwed(id, d):
 		return "spec.retry allows a further task"
 	default:
 		return ""
