@@ -320,11 +320,12 @@ func (h *history) countNeighbors(j *job, from, to time.Time) (count int) {
 	return count
 }
 
+// wasUnfinishedDuring reports whether a job was unfinished at the start of an interval, or was created or retried in it.
 func (j *job) wasUnfinishedDuring(from, to time.Time) bool {
-	if j.created().Before(from) {
-		return j.unfinishedAt(from) != nil
-	}
-	return !j.created().After(to)
+	return j.unfinishedAt(from) != nil || slices.ContainsFunc(j.versions, func(v *version) bool {
+		isInInterval := !v.at.Before(from) && !v.at.After(to)
+		return isInInterval && !v.delegation.Status.Phase.Finished()
+	})
 }
 
 // checkDuplicateIsReported checks that a job shows the second task that a gateway has caused, if the agent lists it.
