@@ -104,8 +104,11 @@ func (s *sim) excuseForSecondTask(first, second *acceptedMessage) excuse {
 		return exceptConsent
 	}
 
+	// Only the journal and the status record a retry. The spec shows just that the first message was attempted.
 	facts := s.facts[attempt.id]
-	if slices.Contains(facts.attempts, firstAttempt) || s.isRemembered(firstAttempt) {
+	isLostRetry := firstAttempt.call.Retry.Number > 0 && facts.lostJournal && facts.restored
+	isOnRecord := slices.Contains(facts.attempts, firstAttempt) && !isLostRetry
+	if isOnRecord || s.isRemembered(firstAttempt) {
 		return ""
 	}
 
