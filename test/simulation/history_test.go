@@ -332,13 +332,13 @@ func (h *history) isWrittenOff(t *task, at time.Time) bool {
 		}
 
 		isListed := t.agent.lookup != v1alpha1.LookupNone && t.isVisibleAt(v.at)
-		return !isListed && (v.delegation.Status.TaskID == "" || h.isBoundToTwin(v.delegation, t))
+		return !isListed && (v.delegation.Status.TaskID == "" || h.showsOtherTaskOfMessage(v.delegation, t))
 	})
 }
 
-// isBoundToTwin reports whether a Delegation shows another task for the same message. A forced retry keeps the messageId
-// of an abandoned attempt, so a lookup may find that attempt's task instead of the retry's.
-func (h *history) isBoundToTwin(d *v1alpha1.Delegation, t *task) bool {
+// showsOtherTaskOfMessage reports whether a Delegation is bound to a different task with the messageId of t. A forced
+// retry keeps the messageId of an abandoned attempt, so a lookup may find that attempt's task instead of the retry's.
+func (h *history) showsOtherTaskOfMessage(d *v1alpha1.Delegation, t *task) bool {
 	bound := h.findTask(d.Status.TaskID)
 	return bound != nil && bound != t && bound.messageID == t.messageID
 }
