@@ -228,6 +228,9 @@ type ScheduleInternal struct {
 	// time.
 	// +optional
 	LastEditTime *metav1.Time `json:"lastEditTime,omitempty"`
+	// lastRunDeclined is true if the run that lastRunPhase describes has ended with the reason ApprovalRejected.
+	// +optional
+	LastRunDeclined bool `json:"lastRunDeclined,omitempty"`
 }
 
 // ActiveRun names a run that is not finished.

@@ -194,7 +194,7 @@ func (r *Reconciler) decide(ctx context.Context, rc *reconciliation) outbox.Step
 		nextPoll = rc.agent.TrackTask(d, jobsQueued, r.isReplySending(rc))
 	}
 
-	rc.judgeResponses()
+	rc.gatherEvidence()
 
 	input := r.decisionInput(rc)
 	input.JobsQueued = jobsQueued

@@ -199,8 +199,8 @@ func (r *Reconciler) storeResults(
 		ContentLost:  response.ContentLost,
 		Confidential: rc.isConfidential(),
 	}
-	if response.Verdict.IsFor(d) {
-		returned.Tools = response.Verdict.ToolResults
+	if response.Evidence.IsFor(d) {
+		returned.Tools = response.Evidence.ToolResults
 	}
 
 	stored, err := r.resultStore().Save(ctx, d, returned)

@@ -56,7 +56,7 @@ func FuzzMatches(f *testing.F) {
 		pattern := parsePattern(rawPattern)
 		got := matches(pattern, text)
 
-		if response := readReport(wire.ToolReport{Content: text}).object(); json.Valid(text) && !json.Valid(response) {
+		if response := readReport(wire.ToolReport{Result: text}).object(); json.Valid(text) && !json.Valid(response) {
 			t.Errorf("the report %q has the response %q; want JSON", text, response)
 		}
 

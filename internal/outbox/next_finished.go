@@ -12,7 +12,7 @@ import (
 )
 
 // This file cleans up after a finished Delegation: it applies the TTLs, removes the finalizer on deletion, and keeps
-// observedGeneration current. It also lets a user overrule the verdict on a job's work.
+// observedGeneration current. It also lets a user mark a failed job as done.
 
 // NextFromSummary returns the next step for a Delegation whose lifecycle is [record.Done]. Most of these need no status
 // update, so a summary is enough. If the status has to change or a receipt is due, the step is [ReadObject].
@@ -88,8 +88,8 @@ func (dec *decision) planCleanup() Step {
 	return step
 }
 
-// planOverrule completes a job that has failed by its verdict, because a user has found the work done. That is the
-// only resolution that applies to a finished job. The results stay.
+// planOverrule completes a failed job, because a user has found the work done. That is the only
+// resolution that applies to a finished job. The results stay.
 func (dec *decision) planOverrule(resolution *v1alpha1.Resolution) Step {
 	draft := dec.newDraft()
 	dec.setResolution(draft, resolution)

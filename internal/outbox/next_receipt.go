@@ -57,7 +57,7 @@ func (dec jobDecision) taskOutcomeAtDeletion() (v1alpha1.Phase, v1alpha1.Reason)
 		return v1alpha1.PhaseWorking, ""
 	case state == v1alpha1.TaskStateCompleted && dec.spec.Expect != nil:
 		return v1alpha1.PhaseFailed, v1alpha1.ReasonExpectationNotMet // or the job would have completed
-	case dec.status.Delivery.LastError.Code == wire.CodeFailedAfterWork:
+	case dec.status.Verdict.Outcome == v1alpha1.VerdictFailedAfterWork:
 		return v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork
 	case state != v1alpha1.TaskStateCanceled:
 		report := classifyState(state)

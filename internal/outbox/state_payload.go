@@ -49,7 +49,7 @@ func (c Calls) dropPayloadExcept(operation wire.Operation) {
 		kept.Task = nil
 		kept.DirectMessage = nil
 		kept.DirectMessageParts = nil
-		kept.Verdict = nil
+		kept.Evidence = nil
 		kept.StoreError = ""
 		kept.fromEarlierReconcile = true
 		c[key] = &kept
@@ -72,7 +72,7 @@ func (c Calls) DropListedContent() {
 func (r *CallResult) DropContent(isReply bool) {
 	r.ContentLost = r.hasResults()
 	r.DirectMessageParts = nil
-	r.Verdict = nil
+	r.Evidence = nil
 
 	task := r.Task
 	if task == nil {

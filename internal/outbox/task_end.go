@@ -7,28 +7,26 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file is the only path from the agent's last word to a job's outcome. task_evidence.go has the rules for what
-// spec.expect makes of that word.
+// This file is the only path from the end of a task to a job's outcome. task_verdict.go has the rules for spec.expect.
 
 // applyEnd applies the end of the task, or a direct message, to the draft. result is the response that has brought it,
 // or nil if that is lost. A job that may still get a retry stays Pending.
 func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
-	verdict := dec.verdictOf(result)
+	evidence := dec.evidenceOf(result)
 
 	// The tools of a lost response were applied together with the task's state; see planUnstoredTask.
 	if result != nil {
-		dec.applyTools(draft, verdict)
+		dec.applyTools(draft, evidence)
 	}
 	if draft.reportsSuccess() && dec.spec.Expect != nil {
-		draft.Delivery.LastError = dec.checkExpectation(draft, verdict)
+		draft.Verdict = dec.judgeSuccess(draft, evidence)
 	}
 
-	if draft.hasSucceeded() {
+	if dec.hasSucceeded(draft) {
 		draft.applyReport(dec.explainCompletion(draft, result))
 		return
 	}
@@ -43,23 +41,23 @@ func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 	}
 }
 
-// reportsSuccess reports whether an agent that has had its last word has completed the task, or responded without one.
+// reportsSuccess reports whether the agent has completed the task, or responded without one. The draft must describe a
+// task that has ended, or a direct message.
 func (s *statusDraft) reportsSuccess() bool {
 	return s.State == v1alpha1.TaskStateCompleted || s.TaskID == ""
 }
 
-func (s *statusDraft) hasSucceeded() bool {
-	code := s.Delivery.LastError.Code
-	return s.reportsSuccess() && code != wire.CodeExpectationNotMet && code != wire.CodeApprovalRejected
+// hasSucceeded reports whether the agent has reported success, with the evidence that the job expects.
+func (dec jobDecision) hasSucceeded(draft *statusDraft) bool {
+	if dec.spec.Expect == nil {
+		return draft.reportsSuccess()
+	}
+	return draft.Verdict.Outcome == v1alpha1.VerdictExpectationMet
 }
 
 // hasFailed reports whether the agent has failed or rejected the task.
 func (s *statusDraft) hasFailed() bool {
 	return s.State == v1alpha1.TaskStateFailed || s.State == v1alpha1.TaskStateRejected
-}
-
-func (s *statusDraft) hasFailedAfterWork() bool {
-	return s.Delivery.LastError.Code == wire.CodeFailedAfterWork
 }
 
 // wasOverruled reports whether a user has found the work of this task done. An unfinished job has such a resolution
@@ -69,9 +67,8 @@ func (s *statusDraft) wasOverruled() bool {
 	return resolution != nil && resolution.Action == v1alpha1.ResolutionDone && resolution.TaskID == s.TaskID
 }
 
-// applyOverrule completes a job despite its verdict. The draft must have the user's resolution.
+// applyOverrule completes a job despite its failure. The draft must have the user's resolution.
 func (dec jobDecision) applyOverrule(draft *statusDraft) {
-	draft.Delivery.LastError = v1alpha1.DeliveryError{}
 	draft.applyReport(dec.explainResolution(text.Done, draft))
 }
 

@@ -37,22 +37,22 @@ var completions = map[string]func(*world){
 func TestAJobCompletesOnlyWithItsEvidence(t *testing.T) {
 	unmet := testCase{wantPhase: v1alpha1.PhaseFailed, wantReason: v1alpha1.ReasonExpectationNotMet}
 	tests := map[string]struct {
-		verdict *Verdict
-		want    testCase
+		evidence *Evidence
+		want     testCase
 	}{
 		"completes it if the expectation is met": {
-			verdict: &Verdict{Generation: expectingGeneration},
-			want:    testCase{wantPhase: v1alpha1.PhaseCompleted, wantReason: v1alpha1.ReasonCompleted},
+			evidence: &Evidence{Generation: expectingGeneration},
+			want:     testCase{wantPhase: v1alpha1.PhaseCompleted, wantReason: v1alpha1.ReasonCompleted},
 		},
 		"fails it, and names the part that doesn't hold": {
-			verdict: unmetVerdict(),
-			want:    testCase{wantPhase: unmet.wantPhase, wantReason: unmet.wantReason, wantMessage: []string{unmetVerdict().Unmet}},
+			evidence: unmetEvidence(),
+			want:     testCase{wantPhase: unmet.wantPhase, wantReason: unmet.wantReason, wantMessage: []string{unmetEvidence().Unmet}},
 		},
 		"fails it if only an earlier expectation was met": {
-			verdict: &Verdict{Generation: expectingGeneration - 1},
-			want:    unmet,
+			evidence: &Evidence{Generation: expectingGeneration - 1},
+			want:     unmet,
 		},
-		"fails it without a verdict": {
+		"fails it without a evidence": {
 			want: unmet,
 		},
 	}
@@ -63,7 +63,7 @@ func TestAJobCompletesOnlyWithItsEvidence(t *testing.T) {
 				w := newExpectingWorld(t)
 
 				complete(w)
-				w.Result.Verdict = tc.verdict
+				w.Result.Evidence = tc.evidence
 
 				w.Expect(tc.want)
 			})
@@ -76,7 +76,7 @@ func TestAnUnmetExpectation(t *testing.T) {
 		fail := func(t *testing.T) *world {
 			w := newExpectingWorld(t)
 			complete(w)
-			w.Result.Verdict = unmetVerdict()
+			w.Result.Evidence = unmetEvidence()
 			w.Expect(testCase{wantPhase: v1alpha1.PhaseFailed, wantReason: v1alpha1.ReasonExpectationNotMet})
 			return w
 		}
@@ -109,7 +109,7 @@ func TestAnUnmetExpectation(t *testing.T) {
 func TestATaskThatALookupFindsIsCheckedAndSearchedForARetry(t *testing.T) {
 	w := newExpectingWorld(t)
 	w.FindTask("task-1", v1alpha1.TaskStateCompleted)
-	w.Result.Verdict = unmetVerdict()
+	w.Result.Evidence = unmetEvidence()
 
 	w.Expect(testCase{wantCall: wire.ListTasks})
 	w.AddTaskCall(wire.ListTasks, "task-1", wire.Result{Outcome: wire.Absent})
@@ -117,7 +117,7 @@ func TestATaskThatALookupFindsIsCheckedAndSearchedForARetry(t *testing.T) {
 	w.Expect(testCase{
 		wantPhase:   v1alpha1.PhaseFailed,
 		wantReason:  v1alpha1.ReasonExpectationNotMet,
-		wantMessage: []string{unmetVerdict().Unmet},
+		wantMessage: []string{unmetEvidence().Unmet},
 	})
 }
 
@@ -156,8 +156,8 @@ func newExpectingWorld(t *testing.T) *world {
 	return w
 }
 
-func unmetVerdict() *Verdict {
-	return &Verdict{Generation: expectingGeneration, Unmet: "its result lacks the expected text"}
+func unmetEvidence() *Evidence {
+	return &Evidence{Generation: expectingGeneration, Unmet: "its result lacks the expected text"}
 }
 
 func completedTask() *wire.Task {

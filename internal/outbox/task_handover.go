@@ -44,7 +44,7 @@ func (dec jobDecision) planOtherResponseWait(draft *statusDraft, result *CallRes
 
 	draft.State = result.Task.State
 	draft.StateMessage = dec.stateMessage(result.Task)
-	dec.applyTools(draft, dec.verdictOf(result))
+	dec.applyTools(draft, dec.evidenceOf(result))
 	draft.applyReport(dec.explain(text.OtherResponse, "time", dec.attempt.Deadline.UTC().Format(time.RFC3339)))
 
 	return dec.planUpdate(draft, dec.waitForOtherResponse())

@@ -72,6 +72,8 @@ type Summary struct {
 	MessageIDTaken bool
 	// HasLeftQuestionOpen is true if the job was canceled or has timed out while its task is still waiting for a reply.
 	HasLeftQuestionOpen bool
+	// Declined is true if the job has failed by an approver's decision.
+	Declined bool
 	// InDoubt is true if, according to the status, the agent may or may not have the message.
 	InDoubt bool
 	// HasDirectResponse is true if the agent has responded to the job without a task, in the context ContextID.
@@ -162,6 +164,7 @@ func (r *Record) Summarize() *Summary {
 		Phase:               status.Phase,
 		MessageIDTaken:      status.Phase == v1alpha1.PhaseRejected && waitsForForce,
 		HasLeftQuestionOpen: HasLeftQuestionOpen(d),
+		Declined:            IsDeclined(d),
 		InDoubt:             status.Delivery.State == v1alpha1.DeliveryInDoubt,
 		HasDirectResponse:   HasDirectResponse(status),
 

@@ -170,6 +170,7 @@ func (p *planner) observeRun(run *record.Summary) {
 func (p *planner) observeLastPhase() {
 	if last := p.lastRun(); last != nil {
 		p.Status.LastRunPhase = cmp.Or(last.Phase, v1alpha1.PhasePending)
+		p.Status.Internal.LastRunDeclined = last.Declined
 		return
 	}
 

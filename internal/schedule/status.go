@@ -44,6 +44,10 @@ func (p *planner) runWarning() string {
 		return fmt.Sprintf("%s (run %s)", causeOf(last), last.Name)
 	}
 
+	if p.Status.Internal.LastRunDeclined {
+		return "an approver has rejected the last run"
+	}
+
 	switch p.Status.LastRunPhase {
 	case v1alpha1.PhaseFailed, v1alpha1.PhaseRejected, v1alpha1.PhaseUndelivered:
 		return "last run " + strings.ToLower(string(p.Status.LastRunPhase))

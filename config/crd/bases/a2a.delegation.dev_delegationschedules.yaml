@@ -323,7 +323,7 @@ spec:
                         description: |-
                           expect names the evidence of the job's work. If the agent reports success without it, the job is Failed with the
                           reason ExpectationNotMet. The work may have been done then, so retry doesn't apply.
-                          If the task fails after an expected tool has succeeded, the reason is FailedAfterWork.
+                          If the task fails and an expected tool may have been called, the reason is FailedAfterWork.
                           It is limited to 8 KiB. Changing it doesn't affect a Delegation that has failed. It can't be added or changed once
                           the job is Completed, unless a user has marked the job as done.
                         minProperties: 1
@@ -352,8 +352,8 @@ spec:
                               properties:
                                 name:
                                   description: |-
-                                    name is the name of the tool. Without response and text, any call that has succeeded is evidence, unless the
-                                    task's latest reply was a rejection.
+                                    name is the name of the tool. Without response and text, any call that has succeeded is evidence, unless any
+                                    of the task's questions was rejected.
                                   maxLength: 128
                                   minLength: 1
                                   type: string
@@ -625,8 +625,8 @@ spec:
                       retry:
                         description: |-
                           retry runs the job again if the agent reports its task as failed. A failed task may have done part of its work.
-                          It doesn't apply if a tool that expect names has succeeded, or if the agent loses the task, unless onUnknown: Resend
-                          declares that the job may run twice.
+                          If the job expects tools, the task's history must prove that none of them was called. Without that proof, or if
+                          the agent loses the task, retry applies only if onUnknown: Resend declares that the job may run twice.
                           The Delegation is Pending in between, and Failed only after the last retry.
                           Changing it doesn't restart a Delegation that has finished.
                         properties:
@@ -812,6 +812,10 @@ spec:
                       time.
                     format: date-time
                     type: string
+                  lastRunDeclined:
+                    description: lastRunDeclined is true if the run that lastRunPhase
+                      describes has ended with the reason ApprovalRejected.
+                    type: boolean
                   observedSchedule:
                     description: observedSchedule is spec.schedule and the time zone,
                       as last observed by the operator.

@@ -72,3 +72,18 @@ func outputText(parts []wire.ArtifactPart) string {
 	isStep := func(part wire.ArtifactPart) bool { return part.Kind != "" }
 	return joinTextParts(slices.DeleteFunc(slices.Clone(parts), isStep), "")
 }
+
+// isADKCallFragment reports whether a tool's call is incomplete. If its model streams, ADK 2.17 reports the fragments of
+// a call, and then the whole call.
+func isADKCallFragment(call Object) bool {
+	return call.Has("willContinue")
+}
+
+// adkGuardedCall returns the call that needs an approval, if the given call is the function with which ADK 2.17 and
+// kagent 0.10 ask for one.
+func adkGuardedCall(call Object) (guarded Object, isRequest bool) {
+	if call.Text("name") != "adk_request_confirmation" {
+		return nil, false
+	}
+	return call.Object("args").Object("originalFunctionCall"), true
+}

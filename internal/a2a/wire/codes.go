@@ -63,13 +63,6 @@ const (
 	CodeGatewayTimeout     Code = "GatewayTimeout"
 )
 
-// Codes for an ended task that doesn't meet its job's expectation. Each has the meaning of the reason with its name.
-const (
-	CodeExpectationNotMet Code = "ExpectationNotMet"
-	CodeFailedAfterWork   Code = "FailedAfterWork"
-	CodeApprovalRejected  Code = "ApprovalRejected"
-)
-
 // Codes for replays and lookups.
 const (
 	CodeInProgress        Code = "InProgress"     // the agent is still processing an earlier attempt

@@ -90,9 +90,6 @@ var healthByCode = map[Code]Health{
 	CodeHistoryMissing:          Up,
 	CodeListingIncomplete:       Up,
 	CodeLookupUnsupported:       Up,
-	CodeExpectationNotMet:       Up,
-	CodeFailedAfterWork:         Up,
-	CodeApprovalRejected:        Up,
 }
 
 // gatewayStatuses are the HTTP statuses with which a gateway reports an outage.

@@ -142,7 +142,7 @@ func (r *Result) Size() int {
 		size += entryOverhead + len(id)
 	}
 	for _, report := range task.ToolReports {
-		size += entryOverhead + len(report.Content)
+		size += entryOverhead + len(report.Result) + len(report.Call.Name) + len(report.Call.ID)
 	}
 	for _, artifact := range task.Artifacts {
 		size += entryOverhead + partsSize(artifact.Parts)

@@ -30,6 +30,13 @@ var (
 		message: "dependency failed: waiting for a retry of Delegation {name}, which ended as {phase}",
 	}
 
+	DependencyDeclined = Template{
+		reason:  v1alpha1.ReasonDependencyFailed,
+		phase:   v1alpha1.PhasePending,
+		summary: "an approver has rejected dependency {name}",
+		message: "an approver has rejected Delegation {name}, whose result this job needs, so nothing was sent",
+	}
+
 	NotFound = Template{
 		reason:  v1alpha1.ReasonObjectNotFound,
 		phase:   v1alpha1.PhasePending,

@@ -28,7 +28,7 @@ func TestTheWriteThatRecordsTheEndListsTheTools(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.BindTask(v1alpha1.TaskStateWorking)
-			w.PollEnd(tc.state, Verdict{Tools: paid(1)})
+			w.PollEnd(tc.state, Evidence{Tools: paid(1)})
 			w.Result.StoreError = tc.storeError
 
 			w.WriteOnce()
@@ -43,7 +43,7 @@ func TestAToolThatRanMoreOftenThanExpected(t *testing.T) {
 		"is named, and the job completes": {
 			given: func(w *world) {
 				w.RunExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(2)})
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Tools: paid(2)})
 			},
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,
@@ -52,7 +52,7 @@ func TestAToolThatRanMoreOftenThanExpected(t *testing.T) {
 		"is one that succeeded more often than the job lists it": {
 			given: func(w *world) {
 				w.RunExpecting("pay", "pay")
-				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(2)})
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Tools: paid(2)})
 			},
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,
@@ -72,7 +72,7 @@ func TestATaskThatFails(t *testing.T) {
 		"after an error or a call without a result isn't retried": {
 			given: func(w *world) {
 				w.RunExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: []v1alpha1.ToolStatus{{Name: "pay", InDoubt: 1}}})
+				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: []v1alpha1.ToolStatus{{Name: "pay", InDoubt: 1}}})
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailedAfterWork,
@@ -80,7 +80,7 @@ func TestATaskThatFails(t *testing.T) {
 		"with a history that couldn't be read isn't retried": {
 			given: func(w *world) {
 				w.RunExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Partial: true})
+				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Partial: true})
 			},
 			wantPhase:   v1alpha1.PhaseFailed,
 			wantReason:  v1alpha1.ReasonFailedAfterWork,
@@ -89,7 +89,7 @@ func TestATaskThatFails(t *testing.T) {
 		"by the agent's rejection has failed after its work too": {
 			given: func(w *world) {
 				w.RunExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateRejected, Verdict{Tools: paid(1)})
+				w.PollEnd(v1alpha1.TaskStateRejected, Evidence{Tools: paid(1)})
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailedAfterWork,
@@ -97,7 +97,7 @@ func TestATaskThatFails(t *testing.T) {
 		"after a tool that the job doesn't expect is retried": {
 			given: func(w *world) {
 				w.RunExpecting("ship")
-				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: paid(1)})
+				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: paid(1)})
 			},
 			wantPhase:  v1alpha1.PhasePending,
 			wantReason: v1alpha1.ReasonRetrying,
@@ -105,7 +105,7 @@ func TestATaskThatFails(t *testing.T) {
 		"isn't retried if the job comes to expect that tool during the backoff": {
 			given: func(w *world) {
 				w.RunExpecting("ship")
-				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: paid(1)})
+				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: paid(1)})
 				w.Settle()
 				w.Delegation.Spec.Expect = expectationOf("pay")
 			},
@@ -136,7 +136,7 @@ func TestATaskThatFails(t *testing.T) {
 				w.FailAfterPayment()
 				w.Result.StoreError = "the bucket is down"
 				w.Settle()
-				w.PollEnd(v1alpha1.TaskStateFailed, Verdict{})
+				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{})
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailedAfterWork,
@@ -170,7 +170,7 @@ func TestATaskThatCompletesAfterARejection(t *testing.T) {
 		"without the evidence is a decision that names the reply": {
 			given: func(w *world) {
 				w.RejectExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Unmet: "no call of the tool pay has succeeded"})
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Unmet: "no call of the tool pay has succeeded"})
 			},
 			wantPhase:        v1alpha1.PhaseFailed,
 			wantReason:       v1alpha1.ReasonApprovalRejected,
@@ -181,7 +181,7 @@ func TestATaskThatCompletesAfterARejection(t *testing.T) {
 		"doesn't meet a name alone, and names the tool that returned no error": {
 			given: func(w *world) {
 				w.RejectExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(1)})
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Tools: paid(1)})
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonExpectationNotMet,
@@ -191,7 +191,7 @@ func TestATaskThatCompletesAfterARejection(t *testing.T) {
 			given: func(w *world) {
 				w.RejectExpecting("pay")
 				w.Delegation.Spec.Expect.Tools[0].Text = "Paid"
-				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(1)})
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Tools: paid(1)})
 			},
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,
@@ -199,7 +199,7 @@ func TestATaskThatCompletesAfterARejection(t *testing.T) {
 		"needs a user if its tools couldn't be read": {
 			given: func(w *world) {
 				w.RejectExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Partial: true, Unmet: "its results couldn't be read"})
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Partial: true, Unmet: "its results couldn't be read"})
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonExpectationNotMet,
@@ -209,24 +209,24 @@ func TestATaskThatCompletesAfterARejection(t *testing.T) {
 
 func TestANameAloneGoesByTheHistoryIfTheStatusLacksTheReplies(t *testing.T) {
 	tests := map[string]struct {
-		verdict Verdict
-		want    v1alpha1.Reason
+		evidence Evidence
+		want     v1alpha1.Reason
 	}{
 		"it holds without a rejection": {
-			verdict: Verdict{Tools: paid(1), Replies: wire.Proceeds},
-			want:    v1alpha1.ReasonCompleted,
+			evidence: Evidence{Tools: paid(1), Replies: wire.Proceeds},
+			want:     v1alpha1.ReasonCompleted,
 		},
 		"it doesn't hold after a rejection": {
-			verdict: Verdict{Tools: paid(1), Replies: wire.Rejects},
-			want:    v1alpha1.ReasonExpectationNotMet,
+			evidence: Evidence{Tools: paid(1), Replies: wire.Rejects},
+			want:     v1alpha1.ReasonExpectationNotMet,
 		},
 		"it doesn't hold if the history doesn't tell": {
-			verdict: Verdict{Tools: paid(1)},
-			want:    v1alpha1.ReasonExpectationNotMet,
+			evidence: Evidence{Tools: paid(1)},
+			want:     v1alpha1.ReasonExpectationNotMet,
 		},
 		"a rejection without work is a decision": {
-			verdict: Verdict{Replies: wire.Rejects, Unmet: "no call of the tool pay has succeeded"},
-			want:    v1alpha1.ReasonApprovalRejected,
+			evidence: Evidence{Replies: wire.Rejects, Unmet: "no call of the tool pay has succeeded"},
+			want:     v1alpha1.ReasonApprovalRejected,
 		},
 	}
 
@@ -237,7 +237,7 @@ func TestANameAloneGoesByTheHistoryIfTheStatusLacksTheReplies(t *testing.T) {
 			w := resumeAfterDeletion(deleted)
 			w.Delegation.Spec.Expect = expectationOf("pay")
 
-			w.PollEnd(v1alpha1.TaskStateCompleted, tc.verdict)
+			w.PollEnd(v1alpha1.TaskStateCompleted, tc.evidence)
 			w.Settle()
 
 			assert.Same(t, "the reason", w.Delegation.Status.Reason(), tc.want)
@@ -248,7 +248,7 @@ func TestANameAloneGoesByTheHistoryIfTheStatusLacksTheReplies(t *testing.T) {
 func TestAReceiptVouchesOnlyForTheExpectationThatWasChecked(t *testing.T) {
 	complete := func(w *world) {
 		w.RunExpecting("pay")
-		w.PollEnd(v1alpha1.TaskStateCompleted, Verdict{Tools: paid(1)})
+		w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Tools: paid(1)})
 	}
 	markAsDone := func(w *world) {
 		w.FailAfterPayment()
@@ -297,7 +297,7 @@ func TestAReceiptVouchesOnlyForTheExpectationThatWasChecked(t *testing.T) {
 		},
 		"a user's Done holds for the failed task, even without an expectation": {
 			earlier: markAsDone,
-			later:   func(w *world) { w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: paid(1)}) },
+			later:   func(w *world) { w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: paid(1)}) },
 			want:    v1alpha1.ReasonCompleted,
 		},
 	}
@@ -346,17 +346,17 @@ func (w *world) FailAfterPayment() {
 	w.t.Helper()
 
 	w.RunExpecting("pay")
-	w.PollEnd(v1alpha1.TaskStateFailed, Verdict{Tools: paid(1)})
+	w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: paid(1)})
 }
 
-// PollEnd makes a poll that returns an ended task with a result, and gives it a verdict.
-func (w *world) PollEnd(state v1alpha1.TaskState, verdict Verdict) {
+// PollEnd makes a poll that returns an ended task with a result, and gives it a evidence.
+func (w *world) PollEnd(state v1alpha1.TaskState, evidence Evidence) {
 	task := taskIn(state, withDraft("report"))
 	task.History = []string{"m-71"}
 	w.Poll(task)
 
-	verdict.Generation = w.Delegation.Generation
-	w.Result.Verdict = &verdict
+	evidence.Generation = w.Delegation.Generation
+	w.Result.Evidence = &evidence
 }
 
 func expectationOf(tools ...string) *v1alpha1.Expectation {

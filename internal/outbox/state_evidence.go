@@ -8,15 +8,19 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// Verdict is what a response with the agent's last word shows about a job's work.
-type Verdict struct {
+// Evidence is what the response that ends a job shows about a job's work.
+type Evidence struct {
 	// Generation is that of the job whose spec was used.
 	Generation int64
 
 	// Tools is the value for status.tools.
 	Tools []v1alpha1.ToolStatus
-	// Partial is true if further tools may have been reported in a part of the response that wasn't read.
-	Partial bool
+	// HasCalls is true if any tool may have run, even one that Tools leaves out.
+	HasCalls bool
+	// ShowsAllCalls is true if the response proves that no other call was made.
+	ShowsAllCalls bool
+	// Succeeded is an expected tool whose evidence the response has. It is nil if the response reports success.
+	Succeeded *v1alpha1.ExpectedTool
 	// Replies is Rejects if any reply in the task's history is a rejection, and empty if the history doesn't tell.
 	Replies wire.Intent
 
@@ -27,15 +31,15 @@ type Verdict struct {
 	ToolResults []byte
 }
 
-// IsFor reports whether a verdict, which may be nil, is about the current spec of a job.
-func (v *Verdict) IsFor(job *v1alpha1.Delegation) bool {
-	return v != nil && v.Generation == job.Generation
+// IsFor reports whether the evidence, which may be nil, is about the current spec of a job.
+func (e *Evidence) IsFor(job *v1alpha1.Delegation) bool {
+	return e != nil && e.Generation == job.Generation
 }
 
-// NeedsVerdict reports whether the caller has to set Verdict before it calls Next.
-func (r *CallResult) NeedsVerdict(job *v1alpha1.Delegation) bool {
+// NeedsEvidence reports whether the caller has to set Evidence before it calls Next.
+func (r *CallResult) NeedsEvidence(job *v1alpha1.Delegation) bool {
 	hasEnded := r.DirectMessage != nil || (r.Task != nil && r.Task.State.Terminal())
-	return hasEnded && !r.ContentLost && !r.Verdict.IsFor(job)
+	return hasEnded && !r.ContentLost && !r.Evidence.IsFor(job)
 }
 
 // ReportsSuccess reports whether the response has a completed task or a direct message.

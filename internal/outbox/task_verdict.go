@@ -1,0 +1,226 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file weighs the evidence of a job's work once its task has ended. The response is gone after the reconcile, so
+// later decisions read the conclusion from status.verdict. After a restore without the status, the task is judged again.
+//
+//	the task              the evidence                                    the verdict
+//	completes             meets spec.expect                               ExpectationMet
+//	completes             doesn't, after a rejection, and proves no call  ApprovalRejected
+//	completes             doesn't                                         ExpectationNotMet
+//	fails                 proves no call of an expected tool              NoCall, which permits spec.retry
+//	fails                 doesn't                                         FailedAfterWork
+//	expires its question  proves no call                                  NoCall
+
+// evidenceOf returns the evidence in a response, which is nil if it is lost. A response that wasn't read for the job's
+// current spec proves nothing.
+func (dec jobDecision) evidenceOf(result *CallResult) *Evidence {
+	if result != nil && result.Evidence.IsFor(dec.Delegation) {
+		return result.Evidence
+	}
+	return &Evidence{Unmet: "its results couldn't be read"}
+}
+
+// recordedEvidence returns what the draft still shows of the evidence behind its verdict.
+func (s *statusDraft) recordedEvidence() *Evidence {
+	evidence := &Evidence{ShowsAllCalls: s.Verdict.Outcome == v1alpha1.VerdictNoCall}
+	if s.Verdict.AfterRejection {
+		evidence.Replies = wire.Rejects
+	}
+	return evidence
+}
+
+// applyTools lists the tools of a task that has ended, and judges the task unless it has completed. It keeps what an
+// earlier response has shown, because the agent may since have dropped the task's history.
+func (dec jobDecision) applyTools(draft *statusDraft, evidence *Evidence) {
+	if len(evidence.Tools) > 0 {
+		draft.Tools = evidence.Tools
+	}
+
+	if draft.reportsSuccess() || draft.Verdict.Outcome == v1alpha1.VerdictFailedAfterWork {
+		return
+	}
+	draft.Verdict = dec.judgeFailure(draft, evidence)
+}
+
+// judgeFailure returns the verdict on a task that has failed or was canceled, or the zero value if there is none.
+func (dec jobDecision) judgeFailure(draft *statusDraft, evidence *Evidence) v1alpha1.Verdict {
+	replies := dec.replyIntent(draft, evidence)
+	verdict := v1alpha1.Verdict{AfterRejection: replies == wire.Rejects}
+
+	// Most agents report no tools, so a failure is judged only if the job names some.
+	isGuardedFailure := draft.hasFailed() && dec.expectsTools()
+
+	switch {
+	case (isGuardedFailure || dec.hasQuestionTimedOut()) && dec.provesNoCall(draft, evidence):
+		verdict.Outcome = v1alpha1.VerdictNoCall
+	case isGuardedFailure:
+		verdict.Outcome = v1alpha1.VerdictFailedAfterWork
+		verdict.Message = shorten(dec.describeWork(draft, evidence, replies))
+	default:
+		return v1alpha1.Verdict{}
+	}
+	return verdict
+}
+
+// judgeSuccess returns the verdict on a report of success, for a job with spec.expect.
+func (dec jobDecision) judgeSuccess(draft *statusDraft, evidence *Evidence) v1alpha1.Verdict {
+	replies := dec.replyIntent(draft, evidence)
+	unmet := cmp.Or(evidence.Unmet, dec.checkNamesAfter(replies))
+
+	verdict := v1alpha1.Verdict{
+		Message:        shorten(unmet),
+		AfterRejection: replies == wire.Rejects,
+	}
+
+	switch {
+	case unmet == "":
+		verdict.Outcome = v1alpha1.VerdictExpectationMet
+	case verdict.AfterRejection && (!dec.expectsTools() || dec.provesNoCall(draft, evidence)):
+		verdict.Outcome = v1alpha1.VerdictApprovalRejected
+	default:
+		verdict.Outcome = v1alpha1.VerdictExpectationNotMet
+	}
+	return verdict
+}
+
+// provesNoCall reports whether the task is known to have called no expected tool, or no tool at all if the job expects
+// none. What a call has returned makes no difference: a tool can pay, and then report an error.
+func (dec jobDecision) provesNoCall(draft *statusDraft, evidence *Evidence) bool {
+	if !dec.expectsTools() {
+		return evidence.ShowsAllCalls && !evidence.HasCalls
+	}
+	return evidence.ShowsAllCalls && dec.calledExpectedTool(draft) == ""
+}
+
+// calledExpectedTool returns the name of the first expected tool that the draft lists, or "" if there is none.
+func (dec jobDecision) calledExpectedTool(draft *statusDraft) string {
+	for _, tool := range draft.Tools {
+		if dec.timesExpected(tool.Name) > 0 {
+			return tool.Name
+		}
+	}
+	return ""
+}
+
+// describeWork names an expected tool of a failed task. It has succeeded only if that would have counted as evidence.
+func (dec jobDecision) describeWork(draft *statusDraft, evidence *Evidence, replies wire.Intent) string {
+	tool := evidence.Succeeded
+	if tool != nil && (!tool.IsNameOnly() || replies == wire.Proceeds) {
+		return tool.Name + " has succeeded"
+	}
+
+	return cmp.Or(dec.calledExpectedTool(draft), dec.expectedTools()[0].Name) + " may have run"
+}
+
+// checkNamesAfter returns why a tool's name alone is no evidence after the given replies, or "" if it is. A tool that
+// asks for its own approval reports a rejection like any other result, and a later approval may be for another call.
+func (dec jobDecision) checkNamesAfter(replies wire.Intent) string {
+	if replies == wire.Proceeds || !slices.ContainsFunc(dec.expectedTools(), v1alpha1.ExpectedTool.IsNameOnly) {
+		return ""
+	}
+
+	if replies == wire.Rejects {
+		return "a tool's name alone is no evidence after a rejection"
+	}
+	return "a tool's name alone is no evidence, because the task may have had a rejection that its history doesn't show"
+}
+
+// replyIntent returns Rejects if any of the task's questions was rejected, Proceeds if none was, and "" if that isn't
+// known.
+func (dec jobDecision) replyIntent(draft *statusDraft, evidence *Evidence) wire.Intent {
+	if draft.rejectingReply() != nil || evidence.Replies == wire.Rejects {
+		return wire.Rejects
+	}
+
+	// A deleted job that has met the same expectation has seen the replies that this one can't read.
+	inherited := dec.record.Predecessor()
+	wasChecked := inherited.Phase == v1alpha1.PhaseCompleted && !inherited.Unchecked
+	if wasChecked || dec.hasAllReplies(draft) {
+		return wire.Proceeds
+	}
+	return evidence.Replies
+}
+
+// hasAllReplies reports whether the draft has the reply to each of the task's questions. It lacks those from before a
+// receipt, a restore or a rebuild, and keeps only the last questions.
+func (dec jobDecision) hasAllReplies(draft *statusDraft) bool {
+	for i, question := range draft.Questions {
+		if !question.IsReplied() || int(question.Number) != i+1 {
+			return false
+		}
+	}
+	return !dec.record.HasMissedTaskStart()
+}
+
+func (dec jobDecision) expectedTools() []v1alpha1.ExpectedTool {
+	if dec.spec.Expect == nil {
+		return nil
+	}
+	return dec.spec.Expect.Tools
+}
+
+func (dec jobDecision) expectsTools() bool {
+	return len(dec.expectedTools()) > 0
+}
+
+// timesExpected returns how many entries of spec.expect.tools name a tool.
+func (dec jobDecision) timesExpected(name string) int32 {
+	var times int32
+	for _, tool := range dec.expectedTools() {
+		if tool.Name == name {
+			times++
+		}
+	}
+	return times
+}
+
+// describeRepeatedTool names the first expected tool that the job's tasks have called more often than spec.expect lists
+// it. It returns "" if there is none.
+func (dec jobDecision) describeRepeatedTool(draft *statusDraft) string {
+	for _, expected := range dec.expectedTools() {
+		total := record.CountCalls(&draft.DelegationStatus, expected.Name)
+		if total.Calls() <= dec.timesExpected(expected.Name) {
+			continue
+		}
+
+		if total.Succeeded == total.Calls() {
+			return fmt.Sprintf("%s ran %d times", expected.Name, total.Calls())
+		}
+		return fmt.Sprintf("%s may have run %d times", expected.Name, total.Calls())
+	}
+	return ""
+}
+
+// explainVerdict builds the report for a verdict that fails the job, or returns nil for any other.
+func (dec jobDecision) explainVerdict(draft *statusDraft) *record.Report {
+	verdict := draft.Verdict
+
+	switch verdict.Outcome {
+	case v1alpha1.VerdictFailedAfterWork:
+		return dec.explain(text.FailedAfterWork, "work", verdict.Message, "state", explainState(draft).Message)
+	case v1alpha1.VerdictApprovalRejected:
+		return dec.explain(text.ApprovalRejected, "reply", draft.describeRejectingReply())
+	case v1alpha1.VerdictExpectationNotMet:
+		tool := dec.calledExpectedTool(draft)
+		if verdict.AfterRejection && tool != "" {
+			return dec.explain(text.RejectedAfterWork, "tool", tool, "cause", verdict.Message)
+		}
+		return dec.explain(text.ExpectationNotMet, "cause", verdict.Message)
+	default:
+		return nil
+	}
+}
