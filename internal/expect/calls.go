@@ -136,16 +136,13 @@ func (c toolCall) advance(next toolCall) toolCall {
 func (r Response) toolReports() []wire.ToolReport {
 	reports := r.reportsInHistory()
 
-	// A message that was taken from the history would start its calls a second time.
-	repeatsHistory := r.Task != nil && r.Task.MessageFromHistory
-
-	for _, part := range r.parts() {
+	for _, part := range r.partsOutsideHistory() {
 		report := wire.ToolReport{UserMessages: r.lastTurn()}
 
-		switch {
-		case part.Kind == wire.PartToolResult:
+		switch part.Kind {
+		case wire.PartToolResult:
 			report.Result = part.Content
-		case part.Kind == wire.PartToolCall && !repeatsHistory:
+		case wire.PartToolCall:
 			report.Call = decode.ToolCall(gjson.ParseBytes(part.Content))
 		default:
 			continue
@@ -153,6 +150,15 @@ func (r Response) toolReports() []wire.ToolReport {
 		reports = append(reports, report)
 	}
 	return reports
+}
+
+// partsOutsideHistory leaves out a message that was taken from the history, whose reports would otherwise count twice.
+func (r Response) partsOutsideHistory() []wire.ArtifactPart {
+	parts := r.parts()
+	if r.Task != nil && r.Task.MessageFromHistory {
+		return parts[:len(parts)-len(r.Task.MessageParts)]
+	}
+	return parts
 }
 
 func (r Response) reportsInHistory() []wire.ToolReport {

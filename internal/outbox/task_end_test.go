@@ -42,7 +42,11 @@ func TestAJobCompletesOnlyWithItsEvidence(t *testing.T) {
 	}{
 		"completes it if the expectation is met": {
 			evidence: &Evidence{Generation: expectingGeneration},
-			want:     testCase{wantPhase: v1alpha1.PhaseCompleted, wantReason: v1alpha1.ReasonCompleted},
+			want: testCase{
+				wantPhase:  v1alpha1.PhaseCompleted,
+				wantReason: v1alpha1.ReasonCompleted,
+				check:      hasVerdict(v1alpha1.VerdictExpectationMet),
+			},
 		},
 		"fails it, and names the part that doesn't hold": {
 			evidence: unmetEvidence(),

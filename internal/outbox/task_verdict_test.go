@@ -49,6 +49,16 @@ func TestAToolThatRanMoreOftenThanExpected(t *testing.T) {
 			wantReason: v1alpha1.ReasonCompleted,
 			check:      hasSummary("pay ran 2 times"),
 		},
+		"counts the calls of earlier tasks, which may not have worked": {
+			given: func(w *world) {
+				w.RunExpecting("pay")
+				w.Delegation.Status.RetryHistory = []v1alpha1.RetryRecord{{Tools: []v1alpha1.ToolStatus{{Name: "pay", InDoubt: 1}}}}
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Tools: paid(1)})
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+			check:      hasSummary("pay may have run 2 times"),
+		},
 		"is one that succeeded more often than the job lists it": {
 			given: func(w *world) {
 				w.RunExpecting("pay", "pay")
@@ -63,16 +73,45 @@ func TestAToolThatRanMoreOftenThanExpected(t *testing.T) {
 
 func TestATaskThatFails(t *testing.T) {
 	runCases(t, map[string]testCase{
+		"with a whole history that has no call is retried": {
+			given: func(w *world) {
+				w.RunExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory())
+			},
+			wantPhase:  v1alpha1.PhasePending,
+			wantReason: v1alpha1.ReasonRetrying,
+			check:      hasVerdict(v1alpha1.VerdictNoCall),
+		},
 		"after an expected tool has succeeded isn't retried": {
 			given:       func(w *world) { w.FailAfterPayment() },
 			wantPhase:   v1alpha1.PhaseFailed,
 			wantReason:  v1alpha1.ReasonFailedAfterWork,
-			wantMessage: []string{"pay succeeded"},
+			wantMessage: []string{"pay has succeeded"},
 		},
-		"after an error or a call without a result isn't retried": {
+		"after a result that isn't the evidence says only that the tool may have run": {
 			given: func(w *world) {
 				w.RunExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: []v1alpha1.ToolStatus{{Name: "pay", InDoubt: 1}}})
+				w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory(paid(1)...))
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailedAfterWork,
+			check:      hasSummary("failed after work: pay may have run"),
+		},
+		"after a rejection mentions it, and doesn't take a name for a success": {
+			given: func(w *world) {
+				w.RejectExpecting("pay")
+				evidence := wholeHistory(paid(1)...)
+				evidence.Succeeded = &v1alpha1.ExpectedTool{Name: "pay"}
+				w.PollEnd(v1alpha1.TaskStateFailed, evidence)
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailedAfterWork,
+			wantMessage: []string{"pay may have run", "rejected by reply no"},
+		},
+		"after a call without a result isn't retried": {
+			given: func(w *world) {
+				w.RunExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory(v1alpha1.ToolStatus{Name: "pay", InDoubt: 1}))
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailedAfterWork,
@@ -80,7 +119,7 @@ func TestATaskThatFails(t *testing.T) {
 		"with a history that couldn't be read isn't retried": {
 			given: func(w *world) {
 				w.RunExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Partial: true})
+				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{})
 			},
 			wantPhase:   v1alpha1.PhaseFailed,
 			wantReason:  v1alpha1.ReasonFailedAfterWork,
@@ -97,7 +136,7 @@ func TestATaskThatFails(t *testing.T) {
 		"after a tool that the job doesn't expect is retried": {
 			given: func(w *world) {
 				w.RunExpecting("ship")
-				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: paid(1)})
+				w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory(paid(1)...))
 			},
 			wantPhase:  v1alpha1.PhasePending,
 			wantReason: v1alpha1.ReasonRetrying,
@@ -105,7 +144,18 @@ func TestATaskThatFails(t *testing.T) {
 		"isn't retried if the job comes to expect that tool during the backoff": {
 			given: func(w *world) {
 				w.RunExpecting("ship")
-				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: paid(1)})
+				w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory(paid(1)...))
+				w.Settle()
+				w.Delegation.Spec.Expect = expectationOf("pay")
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailedAfterWork,
+		},
+		"isn't retried if the job comes to expect its first tool during the backoff": {
+			given: func(w *world) {
+				w.AllowRetries(2)
+				w.BindTask(v1alpha1.TaskStateWorking)
+				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{})
 				w.Settle()
 				w.Delegation.Spec.Expect = expectationOf("pay")
 			},
@@ -154,6 +204,17 @@ func TestAJobThatHasFailedAfterItsWork(t *testing.T) {
 		assert.Same(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
 	})
 
+	t.Run("remembers its tools after the retry", func(t *testing.T) {
+		w := newWorld(t)
+		w.FailAfterPayment()
+		w.Settle()
+
+		w.ForceRetry()
+		w.Settle()
+
+		assert.Equal(t, "the earlier tools", w.Delegation.Status.RetryHistory[0].Tools, paid(1))
+	})
+
 	t.Run("is completed by Done", func(t *testing.T) {
 		w := newWorld(t)
 		w.FailAfterPayment()
@@ -165,12 +226,50 @@ func TestAJobThatHasFailedAfterItsWork(t *testing.T) {
 	})
 }
 
+func TestAnExpiredQuestionShowsNoWorkOnlyOnProof(t *testing.T) {
+	tests := map[string]struct {
+		expect   *v1alpha1.Expectation
+		evidence Evidence
+		want     bool
+	}{
+		"a whole history without a call is proof": {
+			evidence: wholeHistory(),
+			want:     true,
+		},
+		"a missing history isn't": {},
+		"any call counts if the job expects no tool, even one that isn't listed": {
+			evidence: Evidence{ShowsAllCalls: true, HasCalls: true},
+		},
+		"another tool's call doesn't count if the job expects one": {
+			expect:   expectationOf("ship"),
+			evidence: wholeHistory(paid(1)...),
+			want:     true,
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.Delegation.Spec.Expect = tc.expect
+			w.Delegation.Spec.InputTimeout.Duration = time.Minute
+			w.AskQuestion()
+			w.SetClock(time.Hour)
+
+			w.PollEnd(v1alpha1.TaskStateCanceled, tc.evidence)
+			w.Settle()
+
+			assert.Same(t, "the reason", w.Delegation.Status.Reason(), v1alpha1.ReasonDeadlineExceeded)
+			assert.Same(t, "ShowsNoWork", record.ShowsNoWork(w.Delegation), tc.want)
+		})
+	}
+}
+
 func TestATaskThatCompletesAfterARejection(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"without the evidence is a decision that names the reply": {
 			given: func(w *world) {
 				w.RejectExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Unmet: "no call of the tool pay has succeeded"})
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{ShowsAllCalls: true, Unmet: "no call of the tool pay has succeeded"})
 			},
 			wantPhase:        v1alpha1.PhaseFailed,
 			wantReason:       v1alpha1.ReasonApprovalRejected,
@@ -178,14 +277,27 @@ func TestATaskThatCompletesAfterARejection(t *testing.T) {
 			wantNotInMessage: []string{"may have been done"},
 			wantStalled:      new(true),
 		},
-		"doesn't meet a name alone, and names the tool that returned no error": {
+		"doesn't meet a name alone, and names the tool that may have run": {
 			given: func(w *world) {
 				w.RejectExpecting("pay")
 				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Tools: paid(1)})
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonExpectationNotMet,
-			check:      hasSummary("rejected by reply no, but pay returned no error"),
+			check:      hasSummary("a question was rejected, but pay may have run"),
+		},
+		"doesn't meet a name alone after a later approval either": {
+			given: func(w *world) {
+				w.RejectExpecting("pay")
+				approved := *w.Delegation.Status.LatestQuestion().DeepCopy()
+				approved.Number++
+				approved.Reply.Rejection = false
+				w.Delegation.Status.Questions = append(w.Delegation.Status.Questions, approved)
+				w.PollEnd(v1alpha1.TaskStateCompleted, wholeHistory(paid(1)...))
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonExpectationNotMet,
+			wantMessage: []string{"rejected by reply no"},
 		},
 		"meets a text": {
 			given: func(w *world) {
@@ -199,7 +311,7 @@ func TestATaskThatCompletesAfterARejection(t *testing.T) {
 		"needs a user if its tools couldn't be read": {
 			given: func(w *world) {
 				w.RejectExpecting("pay")
-				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Partial: true, Unmet: "its results couldn't be read"})
+				w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Unmet: "its results couldn't be read"})
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonExpectationNotMet,
@@ -225,7 +337,7 @@ func TestANameAloneGoesByTheHistoryIfTheStatusLacksTheReplies(t *testing.T) {
 			want:     v1alpha1.ReasonExpectationNotMet,
 		},
 		"a rejection without work is a decision": {
-			evidence: Evidence{Replies: wire.Rejects, Unmet: "no call of the tool pay has succeeded"},
+			evidence: Evidence{ShowsAllCalls: true, Replies: wire.Rejects, Unmet: "no call of the tool pay has succeeded"},
 			want:     v1alpha1.ReasonApprovalRejected,
 		},
 	}
@@ -267,6 +379,12 @@ func TestAReceiptVouchesOnlyForTheExpectationThatWasChecked(t *testing.T) {
 			earlier: complete,
 			expect:  expectationOf("pay"),
 			later:   loseTask,
+			want:    v1alpha1.ReasonCompleted,
+		},
+		"the same expectation holds although the task's history doesn't show its replies": {
+			earlier: complete,
+			expect:  expectationOf("pay"),
+			later:   func(w *world) { w.PollEnd(v1alpha1.TaskStateCompleted, Evidence{Tools: paid(1)}) },
 			want:    v1alpha1.ReasonCompleted,
 		},
 		"a job without an expectation inherits it": {
@@ -346,10 +464,13 @@ func (w *world) FailAfterPayment() {
 	w.t.Helper()
 
 	w.RunExpecting("pay")
-	w.PollEnd(v1alpha1.TaskStateFailed, Evidence{Tools: paid(1)})
+
+	evidence := wholeHistory(paid(1)...)
+	evidence.Succeeded = &w.Delegation.Spec.Expect.Tools[0]
+	w.PollEnd(v1alpha1.TaskStateFailed, evidence)
 }
 
-// PollEnd makes a poll that returns an ended task with a result, and gives it a evidence.
+// PollEnd makes a poll that returns an ended task with a result, and attaches its evidence.
 func (w *world) PollEnd(state v1alpha1.TaskState, evidence Evidence) {
 	task := taskIn(state, withDraft("report"))
 	task.History = []string{"m-71"}
@@ -365,6 +486,17 @@ func expectationOf(tools ...string) *v1alpha1.Expectation {
 		expected.Tools = append(expected.Tools, v1alpha1.ExpectedTool{Name: name})
 	}
 	return expected
+}
+
+func wholeHistory(tools ...v1alpha1.ToolStatus) Evidence {
+	return Evidence{Tools: tools, HasCalls: len(tools) > 0, ShowsAllCalls: true}
+}
+
+func hasVerdict(want v1alpha1.VerdictOutcome) func(*testing.T, observed) {
+	return func(t *testing.T, got observed) {
+		t.Helper()
+		assert.Same(t, "the verdict", got.Status.Verdict.Outcome, want)
+	}
 }
 
 func paid(times int32) []v1alpha1.ToolStatus {

@@ -216,6 +216,11 @@ func TestMessageOfASchedule(t *testing.T) {
 			runReason: v1alpha1.ReasonExpectationNotMet,
 			want:      "last run failed",
 		},
+		"doesn't call a rejection a failure": {
+			runPhase:  v1alpha1.PhaseFailed,
+			runReason: v1alpha1.ReasonApprovalRejected,
+			want:      "an approver has rejected the last run",
+		},
 		"quotes a run that can't reach the agent": {
 			runPhase:   v1alpha1.PhasePending,
 			runReason:  v1alpha1.ReasonAgentUnreachable,

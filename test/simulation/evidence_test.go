@@ -51,36 +51,70 @@ func (e evidence) expectation() *v1alpha1.Expectation {
 	}
 }
 
-// reportsToolsIn reports whether the history of a task shows its tools in a state.
-func (t *task) reportsToolsIn(state v1alpha1.TaskState) bool {
-	return t.Evidence != noEvidence && (state == completed || (state == failed && t.FailsAfterWork))
+// toolFault is what goes wrong in a tool that has done its work.
+type toolFault string
+
+const (
+	noToolFault toolFault = ""
+	toolErrs    toolFault = "returns an error"
+	toolRaises  toolFault = "raises an exception"
+)
+
+// hasCalledToolIn reports whether a task that has ended in a state has called the tool "pay".
+func (t *task) hasCalledToolIn(state v1alpha1.TaskState) bool {
+	if t.Evidence == noEvidence {
+		return false
+	}
+
+	switch state {
+	case completed:
+		return true
+	case failed:
+		return t.FailsAfterWork
+	case canceled:
+		// The call begins after the last question, and never returns.
+		return len(t.replies) >= t.Questions && !t.isRejected()
+	default:
+		return false
+	}
 }
 
-// isRejected reports whether the latest reply to a task has rejected the payment.
+// hasToolReturnedIn reports whether that call has a result.
+func (t *task) hasToolReturnedIn(state v1alpha1.TaskState) bool {
+	return state == completed || (state == failed && t.ToolFault != toolRaises)
+}
+
+// isRejected reports whether any reply to a task has rejected the payment.
 func (t *task) isRejected() bool {
-	return len(t.replies) > 0 && t.replies[len(t.replies)-1].formResponse.Get("response.confirmed").Raw == "false"
+	return slices.ContainsFunc(t.replies, func(r reply) bool { return r.formResponse.Get("response.confirmed").Raw == "false" })
 }
 
+// hasPaidAt reports whether the tool has done its work, whatever the task shows of that.
 func (t *task) hasPaidAt(at time.Time) bool {
-	return t.reportsToolsIn(t.stepAt(at).state) && !t.pretends && !t.isRejected()
+	return t.hasCalledToolIn(t.stepAt(at).state) && !t.pretends && !t.isRejected()
+}
+
+// isRejectedByFramework reports whether the framework reports a rejection in place of the tool's result.
+func (t *task) isRejectedByFramework() bool {
+	return t.isRejected() && !t.ToolAsksItself
 }
 
 // hasToolError reports whether the tool "pay" returns an error. It has to if it declines for a job that expects only its name.
 func (t *task) hasToolError() bool {
-	if t.isRejected() {
-		return !t.ToolAsksItself
-	}
-	return t.pretends && t.Evidence == nameEvidence
+	return (t.willFail && t.ToolFault == toolErrs) || (t.pretends && t.Evidence == nameEvidence)
 }
 
-// hasToolSuccessAt reports whether a task shows a result of the tool "pay" that is no error.
-func (t *task) hasToolSuccessAt(at time.Time) bool {
-	return t.reportsToolsIn(t.stepAt(at).state) && !t.hasToolError()
+// hasRunToolAt reports whether the tool "pay" has run for a task, even if it has declined to pay.
+func (t *task) hasRunToolAt(at time.Time) bool {
+	state := t.stepAt(at).state
+	return t.hasCalledToolIn(state) && !(t.isRejectedByFramework() && t.hasToolReturnedIn(state))
 }
 
 // payment returns what the tool "pay" has returned to a task.
 func (t *task) payment() map[string]any {
 	switch {
+	case t.isRejectedByFramework():
+		return map[string]any{"error": "This tool call is rejected."}
 	case t.hasToolError():
 		return map[string]any{"account": account, "error": "declined"}
 	case t.pretends || t.isRejected():
@@ -98,6 +132,12 @@ func (t *task) toolCall() json.RawMessage {
 // toolResult returns the message with which ADK reports the result of that call.
 func (t *task) toolResult() json.RawMessage {
 	return t.toolMessage("function_response", map[string]any{"id": "call-2", "name": "pay", "response": t.payment()})
+}
+
+// confirmationRequest returns the message with which ADK asks for the approval of that call.
+func (t *task) confirmationRequest() json.RawMessage {
+	args := map[string]any{"originalFunctionCall": map[string]any{"id": "call-2", "name": "pay"}}
+	return t.toolMessage("function_call", map[string]any{"id": "call-3", "name": "adk_request_confirmation", "args": args})
 }
 
 // inventedToolResult returns the message that reports an earlier call of a tool which doesn't exist.
@@ -125,7 +165,7 @@ func expectsPayment(d *v1alpha1.Delegation) bool {
 }
 
 func (t traits) neverShowsHistory() bool {
-	return t.respondsWithoutHistory && t.failsPolls
+	return t.hidesHistory || (t.respondsWithoutHistory && t.failsPolls)
 }
 
 // hasUnmetExpectation reports whether a job has failed although the agent has reported success.
@@ -143,7 +183,9 @@ func hasFailedAfterWork(d *v1alpha1.Delegation) bool {
 
 // canBeOverruled reports whether a job has failed in a way that a user can resolve as Done.
 func canBeOverruled(d *v1alpha1.Delegation) bool {
-	return hasUnmetExpectation(d) || hasFailedAfterWork(d)
+	state := d.Status.Delivery.State
+	mayHaveArrived := state == v1alpha1.DeliveryAccepted || state == v1alpha1.DeliveryInDoubt
+	return d.Spec.Continues == nil && d.Status.Phase == v1alpha1.PhaseFailed && mayHaveArrived
 }
 
 // isResolvedAsDone reports whether a user has marked a job as done, or the deleted job that it continues.
@@ -181,7 +223,7 @@ func (h *history) checkVerdict(j *job, old *v1alpha1.Delegation, v *version) {
 // checkReasonOfFailure checks that a job which has read the end of its task gives the reason that the task's work calls for.
 func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	d := v.delegation
-	ranExpectedTool := expectsTool(d) && t.hasToolSuccessAt(v.at)
+	ranExpectedTool := expectsTool(d) && t.hasRunToolAt(v.at)
 
 	var isTrue bool
 	switch d.Status.Reason() {
@@ -190,9 +232,11 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	case v1alpha1.ReasonApprovalRejected:
 		isTrue = t.isRejected() && !ranExpectedTool
 	case v1alpha1.ReasonFailedAfterWork:
-		isTrue = ranExpectedTool
+		isTrue = ranExpectedTool || (expectsTool(d) && t.agent.neverShowsHistory())
 	case v1alpha1.ReasonFailed:
 		isTrue = !ranExpectedTool
+	case v1alpha1.ReasonDeadlineExceeded:
+		isTrue = d.Status.Verdict.Outcome != v1alpha1.VerdictNoCall || !t.hasPaidAt(v.at)
 	default:
 		return
 	}
@@ -231,12 +275,12 @@ func (h *history) hasTaskFor(messageID string, v *version) bool {
 	return slices.ContainsFunc(h.tasks, func(t *task) bool { return t.messageID == messageID && t.began().Before(v.at) })
 }
 
-// checkWorkIsNotRepeated checks that a task which retries one whose expected tool has succeeded has a user's consent. It compares
+// checkWorkIsNotRepeated checks that a task which retries one whose expected tool has paid has a user's consent. It compares
 // the agent's ledger, because a restore or a receipt may have taken the earlier task out of the status.
 func (h *history) checkWorkIsNotRepeated(t *task, earlier []*task) {
 	for _, previous := range earlier {
 		isRetried := previous.agent == t.agent && nextRetryID(previous.messageID) == t.messageID
-		if !isRetried || previous.isRepeated || !previous.hasToolSuccessAt(t.began()) {
+		if !isRetried || previous.isRepeated || !previous.hasPaidAt(t.began()) {
 			continue
 		}
 

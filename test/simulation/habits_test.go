@@ -69,6 +69,7 @@ func (t team) inventScript(name string) script {
 		if d.chance(30) {
 			s.Failures = 1
 			s.FailsAfterWork = true
+			s.ToolFault = pick(d, noToolFault, toolErrs, toolRaises)
 		}
 	}
 	return s

@@ -99,7 +99,7 @@ func (w *world) listUnfinished() []*version {
 
 // needsDecision reports whether a user has to find out if a failed job has done its work. A rejection is a decision already.
 func needsDecision(d *v1alpha1.Delegation) bool {
-	return canBeOverruled(d) && !isApprovalRejected(d)
+	return d.Status.Reason() == v1alpha1.ReasonExpectationNotMet || hasFailedAfterWork(d)
 }
 
 func (w *world) listRunningSchedules() []*version {

@@ -34,6 +34,8 @@ type script struct {
 	Failures int `json:"failures,omitempty"`
 	// FailsAfterWork makes those tasks pay and produce their result before they fail.
 	FailsAfterWork bool `json:"failsAfterWork,omitempty"`
+	// ToolFault is what goes wrong in the tool of those tasks, after it has paid.
+	ToolFault toolFault `json:"toolFault,omitempty"`
 	// Evidence makes the task call the tool "pay", and the job expect one kind of evidence of that.
 	Evidence evidence `json:"evidence,omitempty"`
 	// Pretenses is how many tasks after the failures complete although that tool has declined.
@@ -185,10 +187,18 @@ func (t *task) encode() map[string]any {
 
 // historyIn returns the messages of the task in a state.
 func (t *task) historyIn(state v1alpha1.TaskState) []json.RawMessage {
-	if !t.reportsToolsIn(state) {
+	if !t.hasCalledToolIn(state) {
 		return t.history
 	}
-	return slices.Concat(t.history, []json.RawMessage{t.inventedToolResult(), t.toolCall(), t.toolResult()})
+
+	history := slices.Concat(t.history, []json.RawMessage{t.inventedToolResult(), t.toolCall()})
+	if t.isRejectedByFramework() {
+		history = append(history, t.confirmationRequest())
+	}
+	if t.hasToolReturnedIn(state) {
+		history = append(history, t.toolResult())
+	}
+	return history
 }
 
 func (t *task) artifacts() []any {

@@ -14,7 +14,7 @@ import (
 //
 // Time is virtual. The task works for a minute before its question, and before its end.
 func toolScenarios() map[string]func(*world) {
-	scenarios := mergeScenarios(failureScenarios, rejectionScenarios)
+	scenarios := mergeScenarios(failureScenarios, deadlineAfterWorkScenarios(), rejectionScenarios)
 
 	for way, fail := range failures {
 		scenarios["failure after the work isn't retried after "+way] = func(w *world) {
@@ -23,6 +23,20 @@ func toolScenarios() map[string]func(*world) {
 			w.mustAwait(books, "pay", v1alpha1.ReasonFailedAfterWork)
 			time.Sleep(2 * time.Minute) // longer than the backoff of spec.retry
 			w.expectReason("pay", v1alpha1.ReasonFailedAfterWork)
+			a.expectTasks("pay", failed)
+		}
+	}
+
+	for fault, want := range map[toolFault]v1alpha1.ToolStatus{toolErrs: failedOnce, toolRaises: inDoubtOnce} {
+		scenarios["failure of a tool that has paid isn't retried if it "+string(fault)] = func(w *world) {
+			s := failedPayment
+			s.ToolFault = fault
+
+			a := payingAt(traits{})(w, s)
+
+			w.expectPhaseAfter(5*time.Minute, "pay", v1alpha1.PhaseFailed)
+			w.expectSummary("pay", "failed after work: pay may have run")
+			w.expectTools("pay", want, inventedOnce)
 			a.expectTasks("pay", failed)
 		}
 	}
@@ -35,7 +49,10 @@ var (
 	// guardedPayment asks for an approval.
 	guardedPayment = script{Name: "pay", Work: time.Minute, Evidence: nameEvidence, Questions: 1}
 
-	paidOnce = v1alpha1.ToolStatus{Name: "pay", Succeeded: 1}
+	paidOnce     = v1alpha1.ToolStatus{Name: "pay", Succeeded: 1}
+	failedOnce   = v1alpha1.ToolStatus{Name: "pay", Failed: 1}
+	inDoubtOnce  = v1alpha1.ToolStatus{Name: "pay", InDoubt: 1}
+	inventedOnce = v1alpha1.ToolStatus{Name: "check_" + account, Failed: 1}
 )
 
 // deduplicatingOnly is an agent at which only a replay finds a task.
@@ -110,6 +127,15 @@ var failureScenarios = map[string]func(*world){
 		w.expectEnd(books, "pay", 10*time.Minute, v1alpha1.PhaseCompleted)
 		a.expectTasks("pay", failed, completed)
 	},
+	"failure without a history isn't retried": func(w *world) {
+		s := failedPayment
+		s.FailsAfterWork = false
+
+		a := payingAt(traits{hidesHistory: true})(w, s)
+
+		w.expectPhaseAfter(5*time.Minute, "pay", v1alpha1.PhaseFailed)
+		a.expectTasks("pay", failed)
+	},
 	"failure after the work is retried if the job may run twice": func(w *world) {
 		a := w.setUp(traits{})
 
@@ -144,12 +170,52 @@ var failureScenarios = map[string]func(*world){
 	},
 }
 
+// deadlineAfterWorkScenarios have a tool that pays and never returns, so that its job passes its deadline.
+func deadlineAfterWorkScenarios() map[string]func(*world) {
+	aftermaths := map[string]func(*world, *agent, script){
+		"a crash":                      func(w *world, _ *agent, _ script) { w.crashAnd(keepCluster) },
+		"a restore without the status": func(w *world, _ *agent, _ script) { w.crashAnd(restoreWithoutStatus) },
+		"a receipt": func(w *world, a *agent, s script) {
+			w.deleteAndWait(books, "pay")
+			a.submitExpecting(s)
+		},
+	}
+
+	scenarios := map[string]func(*world){}
+	for name, aftermath := range aftermaths {
+		scenarios["job whose tool never returns stays done after "+name] = func(w *world) {
+			s := script{Name: "pay", Work: time.Hour, Evidence: nameEvidence}
+			a := w.setUp(traits{})
+			a.submitExpecting(s, withActiveDeadline(60))
+			w.mustAwait(books, "pay", v1alpha1.ReasonDeadlineExceeded)
+			w.expectTools("pay", inDoubtOnce, inventedOnce)
+			w.run("kubectl delegation resolve -n books pay --done")
+			w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+
+			aftermath(w, a, s)
+
+			w.expectPhaseAfter(5*time.Minute, "pay", v1alpha1.PhaseCompleted)
+			a.expectTasks("pay", canceled)
+		}
+	}
+	return scenarios
+}
+
 var rejectionScenarios = map[string]func(*world){
 	"rejected tool makes a job ApprovalRejected": func(w *world) {
 		w.rejectPayment(guardedPayment)
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
 		w.expectSummary("pay", "rejected by reply rejection")
+	},
+	"job that needs a rejected job's result speaks of no failure": func(w *world) {
+		w.rejectPayment(guardedPayment)
+		w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
+
+		w.listAgents()[0].submit(books, script{Name: "mail"}, withResultOf("pay"))
+
+		w.mustAwait(books, "mail", v1alpha1.ReasonDependencyFailed)
+		w.expectSummary("mail", "an approver has rejected dependency pay")
 	},
 	"tool's name is no evidence after a rejection that only the history shows": func(w *world) {
 		s := guardedPayment

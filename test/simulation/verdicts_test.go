@@ -261,7 +261,7 @@ var expectationScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		w.expectSummary("pay", "completed after a rejection")
 	},
-	"job doesn't mention a rejection that an approval has followed": func(w *world) {
+	"job mentions a rejection although an approval has followed": func(w *world) {
 		w.askWithForm(traits{}, 2)
 		w.answerForm("rejection", "reject")
 		w.mustAwait(books, "rejection", v1alpha1.ReasonCompleted)
@@ -270,7 +270,7 @@ var expectationScenarios = map[string]func(*world){
 		w.answerForm("approval", "approve")
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
-		w.expectSummary("pay", "")
+		w.expectSummary("pay", "completed after a rejection")
 	},
 }
 
@@ -317,7 +317,7 @@ func confidentialityScenarios() map[string]func(*world) {
 }
 
 // payWithStore runs a job that meets its expectation, and one that doesn't, for each kind of evidence. It overrules one of those,
-// and retries another. A last job fails after its work.
+// and retries another. The last jobs fail after or in their tool, and are retried.
 func (w *world) payWithStore(store v1alpha1.OutputStore) {
 	a := w.setUp(traits{})
 	inStore := func(s *v1alpha1.DelegationSpec) { s.Output.Store = store }
@@ -337,8 +337,16 @@ func (w *world) payWithStore(store v1alpha1.OutputStore) {
 	w.run("kubectl delegation retry -n books pretended-tool --force")
 	w.mustAwait(books, "pretended-tool", v1alpha1.ReasonCompleted)
 
-	a.submit(books, failedPayment, inStore)
-	w.mustAwait(books, "pay", v1alpha1.ReasonFailedAfterWork)
+	for i, fault := range []toolFault{noToolFault, toolRaises} {
+		s := failedPayment
+		s.Name = fmt.Sprint("pay-", i)
+		s.ToolFault = fault
+		a.submit(books, s, inStore)
+		w.mustAwait(books, s.Name, v1alpha1.ReasonFailedAfterWork)
+
+		w.run("kubectl delegation retry -n books %s --force", s.Name)
+		w.mustAwait(books, s.Name, v1alpha1.ReasonCompleted)
+	}
 }
 
 // findInCluster returns the versions of objects of any kind that have a text.

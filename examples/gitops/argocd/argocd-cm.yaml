@@ -42,13 +42,15 @@ data:
       local status = obj.status or {}
       local finished, unknown = status.completionTime ~= nil, status.phase == "Unknown"
       local delivery = (status.delivery or {}).state
-      local stuck, mayBeDone = false, false
+      local stuck, declined = false, false
       for _, condition in ipairs(status.conditions or {}) do
         stuck = stuck or (condition.type == "Stalled" and condition.status == "True")
           or condition.reason == "CancelRefused" or condition.reason == "ResultsNotStored"
-        mayBeDone = mayBeDone or condition.reason == "ExpectationNotMet" or condition.reason == "FailedAfterWork"
+        declined = declined or condition.reason == "ApprovalRejected"
       end
-      local canEnd = not finished and stuck and (delivery == "InDoubt" or delivery == "Accepted")
+      local mayHaveArrived = delivery == "InDoubt" or delivery == "Accepted"
+      local canEnd = not finished and stuck and mayHaveArrived
+      local mayBeDone = status.phase == "Failed" and obj.spec.continues == nil and mayHaveArrived and not declined
       local actions = {}
       actions["cancel"] = { ["disabled"] = finished or unknown or obj.spec.cancel == true }
       actions["resume"] = { ["disabled"] = finished or obj.spec.suspend ~= true }

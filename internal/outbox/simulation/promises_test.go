@@ -39,7 +39,7 @@ const (
 	promiseContext      = "P13: no message enters a context in which another task is unfinished"
 	promiseEvidence     = "P17: a job completes only with its evidence, a user's decision or a receipt's outcome"
 	promiseNoRerun      = "P18: an unmet expectation causes no send"
-	promiseWorkOnce     = "P19: no automatic retry follows an expected tool that has succeeded"
+	promiseWorkOnce     = "P19: no retry without consent follows the work of an expected tool"
 	promiseSucceeded    = "Succeeded is True exactly for completed work"
 	promiseRealDoubt    = "no message is in doubt without need"
 	promiseTaskKept     = "no task that the agent has counts as lost"

@@ -88,7 +88,7 @@ func (r *fakeReplica) takeStep(scope *reconcileScope, steps int) {
 		return
 	}
 
-	s.giveVerdicts(scope, r.memory(scope.id).calls)
+	s.gatherEvidence(scope, r.memory(scope.id).calls)
 	state := r.state(scope)
 	step := s.decide(state)
 	if !scope.bodyBuilt && needsBody(step) {

@@ -180,10 +180,20 @@ var removedRules = []struct {
 	},
 	{
 		removal: defects.Defect{
-			Name:      "a failed task's tools are weighed",
-			File:      "../task_evidence.go",
-			Function:  "checkWorkBeforeFailure",
-			Statement: "return v1alpha1.DeliveryError{}",
+			Name:      "a call counts without a result",
+			File:      "../task_verdict.go",
+			Function:  "calledExpectedTool",
+			Statement: `if len(draft.Tools) > 0 && draft.Tools[0].InDoubt > 0 { return "" }`,
+		},
+		firstSeed:  347,
+		wantBroken: promiseWorkOnce,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a missing history proves nothing",
+			File:      "../task_verdict.go",
+			Function:  "provesNoCall",
+			Statement: "evidence.ShowsAllCalls = true",
 		},
 		firstSeed:  347,
 		wantBroken: promiseWorkOnce,
@@ -191,7 +201,7 @@ var removedRules = []struct {
 	{
 		removal: defects.Defect{
 			Name:      "a tool's name is no evidence after a rejection",
-			File:      "../task_evidence.go",
+			File:      "../task_verdict.go",
 			Function:  "checkNamesAfter",
 			Statement: "return \"\"",
 		},

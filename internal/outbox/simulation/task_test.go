@@ -35,7 +35,7 @@ type fakeTask struct {
 	// writtenOff is true if a job that may run twice has replaced the task with a retry.
 	writtenOff bool
 
-	// answer is its result, if it completes. It also tells whether its tool has succeeded.
+	// answer is its result, if it completes. It also tells whether its tool has done the work.
 	answer string
 
 	// states are those that it has had, and script those that are still to come.

@@ -48,6 +48,7 @@ func TestDoneIsOfferedAfterWorkButNotAfterARejection(t *testing.T) {
 		t.Run(string(reason), func(t *testing.T) {
 			d := &v1alpha1.Delegation{}
 			d.Status.Phase = v1alpha1.PhaseFailed
+			d.Status.Delivery.State = v1alpha1.DeliveryAccepted
 			d.Status.CompletionTime = new(metav1.Now())
 			conditions.Writer{Conditions: &d.Status.Conditions, Now: time.Now()}.Report(reason, "the details")
 

@@ -178,8 +178,8 @@ func TestEditorOverrulesOnlyAnUnmetExpectation(t *testing.T) {
 		return fmt.Sprintf(`"status":{"phase":"Failed","attempts":1,"conditions":[`+
 			`{"type":"Ready","status":"False","reason":%q,"message":"","lastTransitionTime":"2026-01-01T00:00:00Z"}]}`, reason)
 	}
-	failedWith := func(reason v1alpha1.Reason) *v1alpha1.Delegation {
-		job := s.Script(strings.ToLower(string(reason)), "").Build()
+	failedWith := func(name string, reason v1alpha1.Reason) *v1alpha1.Delegation {
+		job := s.Script(name, "").Build()
 		s.Create(job)
 		s.Kubectl("patch", "delegation", job.Name, "--subresource=status", "--type=merge", "-p", "{"+statusWith(reason)+"}")
 		return job
@@ -188,9 +188,13 @@ func TestEditorOverrulesOnlyAnUnmetExpectation(t *testing.T) {
 		return fmt.Sprintf(`"spec":{"resolution":{"action":"Done","attempt":%d,"author":"edda"}}`, attempt)
 	}
 
-	unmet := failedWith(v1alpha1.ReasonExpectationNotMet)
-	afterWork := failedWith(v1alpha1.ReasonFailedAfterWork)
-	rejected := failedWith(v1alpha1.ReasonApprovalRejected)
+	unmet := failedWith("unmet", v1alpha1.ReasonExpectationNotMet)
+	afterWork := failedWith("after-work", v1alpha1.ReasonFailedAfterWork)
+	rejected := failedWith("rejected", v1alpha1.ReasonApprovalRejected)
+
+	unmetAfterRejection := failedWith("unmet-after-rejection", v1alpha1.ReasonExpectationNotMet)
+	verdict := `{"status":{"verdict":{"outcome":"ExpectationNotMet","afterRejection":true}}}`
+	s.Kubectl("patch", "delegation", unmetAfterRejection.Name, "--subresource=status", "--type=merge", "-p", verdict)
 
 	forged := statusWith(v1alpha1.ReasonExpectationNotMet)
 	statusErr := editor.Status().Patch(t.Context(), rejected, mergePatch("{"+forged+"}"))
@@ -200,6 +204,7 @@ func TestEditorOverrulesOnlyAnUnmetExpectation(t *testing.T) {
 		"an editor marks an unmet expectation":            allowed(tryPatch(t, editor, unmet, "{"+done(1)+"}")),
 		"an editor can't mark the next attempt":           refused(tryPatch(t, editor, unmet, "{"+done(2)+"}"), refusal),
 		"an editor can't mark a failure after work":       refused(tryPatch(t, editor, afterWork, "{"+done(1)+"}"), refusal),
+		"an editor can't overrule a rejected question":    refused(tryPatch(t, editor, unmetAfterRejection, "{"+done(1)+"}"), refusal),
 		"an editor can't mark a rejected job":             refused(tryPatch(t, editor, rejected, "{"+done(1)+"}"), refusal),
 		"an editor can't send a reason with the decision": refused(tryPatch(t, editor, rejected, "{"+done(1)+","+forged+"}"), refusal),
 		"an editor can't write the reason":                refused(statusErr, "status"),
