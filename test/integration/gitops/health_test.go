@@ -332,6 +332,7 @@ var states = []state{
 		reason:      "Failed",
 		wantArgo:    degraded,
 		wantKstatus: status.FailedStatus,
+		wantActions: "done",
 	},
 	{
 		name:        "a job whose completed task lacks the expected evidence is degraded",
@@ -389,6 +390,7 @@ var states = []state{
 		reason:      "Abandoned",
 		wantArgo:    degraded,
 		wantKstatus: status.FailedStatus,
+		wantActions: "done",
 	},
 	{
 		name:        "a job whose cancel is refused is progressing",
