@@ -94,7 +94,7 @@ func (dec jobDecision) mustStopTask() bool {
 func (dec jobDecision) planStopWhileSending() Step {
 	found := dec.lookupMatch()
 	if found != nil && dec.checkSameMessage(found.Task) == nil {
-		return dec.planAbort(found)
+		return dec.planStopWithTask(found)
 	}
 
 	previous := dec.lookupResult()
@@ -108,6 +108,17 @@ func (dec jobDecision) planStopWhileSending() Step {
 		return dec.planAwaitedResponse(text.StopAwaitsLookup, step)
 	}
 	return dec.planStopWithoutTask(text.StopAwaitsLookup, cmp.Or[Step](step, Wait{}))
+}
+
+// planStopWithTask ends the send, so that the task that a lookup has found can be canceled.
+//
+// A forced retry keeps the messageId of an abandoned attempt. A task whose turn is over may be that attempt's, and
+// binding it would end the job while its own task runs. A running task has to be canceled, whichever attempt it is of.
+func (dec jobDecision) planStopWithTask(found *CallResult) Step {
+	if dec.isForced() && found.shown.isTurnOver() {
+		return dec.planStopWithoutTask(text.StopAwaitsLookup, Wait{})
+	}
+	return dec.planAbort(found)
 }
 
 // planStopWithoutTask reports that the task to stop can't be found, and asks for a user after cancelBlockedAfter. The

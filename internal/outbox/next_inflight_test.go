@@ -42,6 +42,13 @@ func TestNextWhileSending(t *testing.T) {
 			},
 			want: AbortSend{},
 		},
+		"aborts the send of a canceled forced retry if a task is running": {
+			given: func(w *world) {
+				w.EnterRequestedRetry(v1alpha1.RetryRequest{Number: 1, Force: true})
+				cancelAndFindTask(w, v1alpha1.TaskStateWorking)
+			},
+			want: AbortSend{},
+		},
 		"waits if another process has bound the task": {
 			given: func(w *world) {
 				w.BindTask(v1alpha1.TaskStateWorking)

@@ -589,6 +589,18 @@ func TestWhenTheOnlyTaskInTheContextIsTheJobs(t *testing.T) {
 			},
 			want: false,
 		},
+		"it isn't after a forced retry whose request has lost its force since": {
+			given: func(w *world) {
+				w.EndUndelivered()
+				w.ForceRetry()
+				w.JournalRetry()
+				w.WriteOnce()
+				w.JournalAttempt(2)
+
+				w.Delegation.Spec.RetryRequest.Force = false
+			},
+			want: false,
+		},
 	}
 
 	for name, test := range tests {

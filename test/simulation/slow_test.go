@@ -107,6 +107,22 @@ var slowScenarios = map[string]func(*world){
 		w.expect(len(questions) == 2, "the job shows %d questions; want 2", len(questions))
 	},
 
+	"slow send of a forced retry outlasts the task of the abandoned attempt": func(w *world) {
+		a := w.forceRetryOfSlowSend(withRetries(2))
+
+		w.expectPhaseAfter(11*time.Minute, "pay", v1alpha1.PhaseCompleted)
+		a.expectTasks("pay", failed, completed)
+	},
+
+	"slow send of a canceled forced retry outlasts the task of the abandoned attempt": func(w *world) {
+		a := w.forceRetryOfSlowSend()
+
+		w.run("kubectl delegation cancel -n books pay")
+
+		w.expectPhaseAfter(11*time.Minute, "pay", v1alpha1.PhaseCompleted)
+		a.expectTasks("pay", failed, completed)
+	},
+
 	"slow send of an overdue job keeps its place until a user abandons it": func(w *world) {
 		a := w.setUp(onlyResponds)
 		a.submitBatch(books, 4, script{Name: "hang", Work: 15 * time.Minute}, withActiveDeadline(60))
@@ -191,4 +207,19 @@ func awaitSlowResponse(kind traits) func(*world) {
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
 		w.expect(w.get(books, "pay").Status.RecoveredBy == "", "the response was lost")
 	}
+}
+
+// forceRetryOfSlowSend abandons the send of the job "pay", and returns while its forced retry is being sent. The agent
+// lists only tasks that have ended. The first task fails in seven minutes, and the second completes in ten.
+func (w *world) forceRetryOfSlowSend(options ...option) *agent {
+	a := w.setUp(traits{holdsResponse: true, storesLate: true, private: true})
+	a.submit(books, script{Name: "pay", Work: 10 * time.Minute, Failures: 1}, options...)
+	time.Sleep(3 * time.Minute)
+
+	w.run("kubectl delegation resolve -n books pay --abandon")
+	w.mustAwait(books, "pay", v1alpha1.ReasonAbandoned)
+	w.run("kubectl delegation retry -n books pay --force")
+	w.mustAwait(books, "pay", v1alpha1.ReasonAwaitingResponse)
+
+	return a
 }
