@@ -192,6 +192,19 @@ func TestAJobWithTheMessageIDOfAReceiptFromAnotherRemoteAgent(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseRejected,
 			wantReason: v1alpha1.ReasonMessageIDInUse,
 		},
+		"is rejected if the receipt has no task, although the endpoint is the same": {
+			given: func(w *world) {
+				w.EnableDeduplication()
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.Resolve(v1alpha1.ResolutionDone)
+				w.Settle()
+
+				*w = *reapplyAfterDeletion(w)
+				w.Related.Receipt.Spec.AgentRef.Name = "reviewer"
+			},
+			wantPhase:  v1alpha1.PhaseRejected,
+			wantReason: v1alpha1.ReasonMessageIDInUse,
+		},
 		"follows the task if the endpoint is the same": {
 			given: func(w *world) {
 				reapplyAtOtherAgent(w)

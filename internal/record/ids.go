@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -135,10 +136,51 @@ func HasIDFromUID(d *v1alpha1.Delegation) bool {
 
 // MessageID returns the messageId that is sent to the agent for d's first task.
 func MessageID(d *v1alpha1.Delegation) string {
-	if d.UsesCrossNamespaceAgent() {
-		return d.Namespace + "/" + SpecMessageID(d)
+	return messageIDAt(d.AgentKey(), d.Namespace, SpecMessageID(d))
+}
+
+// messageIDAt returns a namespace's messageId as it is sent to an agent.
+func messageIDAt(agent types.NamespacedName, namespace, id string) string {
+	if agent.Namespace != namespace {
+		return namespace + "/" + id
 	}
-	return SpecMessageID(d)
+	return id
+}
+
+// UnprefixedMessageID returns d's messageId without the prefix of its own namespace. Within that namespace, it names
+// the work wherever the RemoteAgent is. It means nothing in another namespace.
+//
+// The prefix can occur more than once, because spec.messageId may begin with it too, as that of a backfill does.
+func UnprefixedMessageID(d *v1alpha1.Delegation) string {
+	prefix := d.Namespace + "/"
+
+	id := SpecMessageID(d)
+	for strings.HasPrefix(id, prefix) {
+		id = id[len(prefix):]
+	}
+	return id
+}
+
+// MessageIDVariants returns the ids under which d's namespace may send d's work: from its UnprefixedMessageID up to one
+// prefix more than its MessageID has.
+func MessageIDVariants(d *v1alpha1.Delegation) []string {
+	prefix := d.Namespace + "/"
+	longest := prefix + MessageID(d)
+
+	var variants []string
+	for id := UnprefixedMessageID(d); len(id) <= len(longest); id = prefix + id {
+		variants = append(variants, id)
+	}
+	return variants
+}
+
+// SharesMessageID reports whether two Delegations compete for a messageId. Across namespaces, only the ids that are
+// sent count, so that tenants can choose their ids independently.
+func SharesMessageID(a, b *v1alpha1.Delegation) bool {
+	if a.Namespace != b.Namespace {
+		return MessageID(a) == MessageID(b)
+	}
+	return UnprefixedMessageID(a) == UnprefixedMessageID(b)
 }
 
 // SentMessageID returns the messageId that is sent to the agent for the latest retry.

@@ -6,6 +6,7 @@ package record
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -138,6 +139,66 @@ func TestSplitMessageID(t *testing.T) {
 			}
 			if earlierTasks != test.wantEarlierTasks {
 				t.Errorf("the number of earlier tasks is %d, want %d", earlierTasks, test.wantEarlierTasks)
+			}
+		})
+	}
+}
+
+func TestSharesMessageID(t *testing.T) {
+	job := func(namespace, agentNamespace, id string) *v1alpha1.Delegation {
+		d := newJob()
+		d.Namespace = namespace
+		d.Spec.AgentRef.Namespace = agentNamespace
+		d.Spec.MessageID = id
+		return d
+	}
+
+	cases := map[string]struct {
+		a, b *v1alpha1.Delegation
+		want bool
+	}{
+		"an id is the same at a local and at a shared agent": {
+			a:    job("books", "", "m-1"),
+			b:    job("books", "platform", "m-1"),
+			want: true,
+		},
+		"an id that begins with its namespace is the same at a local and at a shared agent": {
+			a:    job("books", "", "books/m-1"),
+			b:    job("books", "platform", "books/m-1"),
+			want: true,
+		},
+		"a prefix that the user writes is the same as one that the operator adds": {
+			a:    job("books", "", "books/m-1"),
+			b:    job("books", "platform", "m-1"),
+			want: true,
+		},
+		"another namespace's name is part of the id": {
+			a: job("books", "", "travel/m-1"),
+			b: job("books", "", "m-1"),
+		},
+		"two tenants don't share an id": {
+			a: job("books", "platform", "m-1"),
+			b: job("travel", "platform", "m-1"),
+		},
+		"a tenant doesn't share an id with the agent's namespace": {
+			a: job("books", "platform", "m-1"),
+			b: job("platform", "", "m-1"),
+		},
+		"two namespaces share an id that both send": {
+			a:    job("books", "platform", "m-1"),
+			b:    job("travel", "", "books/m-1"),
+			want: true,
+		},
+	}
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			if got := SharesMessageID(tc.a, tc.b); got != tc.want {
+				t.Errorf("SharesMessageID = %t, want %t", got, tc.want)
+			}
+
+			if variants := MessageIDVariants(tc.a); tc.want && !slices.Contains(variants, MessageID(tc.b)) {
+				t.Errorf("the variants are %q, want them to include %q", variants, MessageID(tc.b))
 			}
 		})
 	}
