@@ -87,7 +87,7 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 	envelope := rc.envelope()
 	inputs := r.newInputReader(d)
 
-	spec, err := inputs.specToSend(ctx)
+	spec, err := inputs.specToSend(ctx, rc.agent.Lookup)
 	misfit := explainBuildError(err)
 	if err != nil && misfit == nil {
 		return nil, err

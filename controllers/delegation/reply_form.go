@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 )
@@ -23,10 +24,10 @@ import (
 // long as the job has the question.
 
 // specToSend returns the spec from which the message is built. With an error, it returns as much of it as is known.
-func (in *inputReader) specToSend(ctx context.Context) (v1alpha1.JobSpec, error) {
+func (in *inputReader) specToSend(ctx context.Context, agentLookup v1alpha1.LookupMode) (v1alpha1.JobSpec, error) {
 	spec := in.delegation.Spec
 	if spec.Continues != nil {
-		return in.completeReply(ctx)
+		return in.completeReply(ctx, agentLookup)
 	}
 
 	if forms.HasAnswer(spec.Message) {
@@ -38,7 +39,7 @@ func (in *inputReader) specToSend(ctx context.Context) (v1alpha1.JobSpec, error)
 }
 
 // completeReply gives a reply its job's request metadata unless it has its own, and encodes its words for the form.
-func (in *inputReader) completeReply(ctx context.Context) (v1alpha1.JobSpec, error) {
+func (in *inputReader) completeReply(ctx context.Context, agentLookup v1alpha1.LookupMode) (v1alpha1.JobSpec, error) {
 	spec := in.delegation.Spec.JobSpec
 	ref := in.delegation.Spec.Continues
 
@@ -54,13 +55,16 @@ func (in *inputReader) completeReply(ctx context.Context) (v1alpha1.JobSpec, err
 		return spec, newQuestionGoneError(ref)
 	}
 
-	spec.Message, err = in.encodeReply(ctx, &job.Status.Questions[index])
+	question := &job.Status.Questions[index]
+	spec.Message, err = in.encodeReply(ctx, question)
 	if err != nil {
 		return spec, err
 	}
 
-	if forms.ApprovesNewestCall(spec.Message) && record.HasInheritedQuestion(job) {
-		return spec, newMisfitError(forms.ErrInheritedQuestion)
+	// A handwritten reply can approve the newest call even if the question's form has a way to name it.
+	mayMissItsCall := question.RejectOnly || !outbox.IsAloneInContext(record.Read(job), agentLookup)
+	if mayMissItsCall && forms.ApprovesNewestCall(spec.Message) {
+		return spec, newMisfitError(forms.ErrRejectOnly)
 	}
 	return spec, nil
 }

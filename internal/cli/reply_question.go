@@ -41,6 +41,10 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 		lines = append(lines, "  note   --approve sends true, and --reject false. The agent may take any text as a yes")
 	}
 
+	if q.RejectOnly {
+		lines = append(lines, "  note   "+q.RejectOnlyNote())
+	}
+
 	var names []string
 	for _, part := range q.Parts {
 		if !part.InQuestion && !part.IsInternal() && part.Err == nil {
@@ -109,14 +113,16 @@ func (r *replyCommand) suggestReply(q *compose.Question) string {
 	}
 
 	switch {
+	case q.HandwrittenOnly:
+		return command + " --part JSON"
+	case q.RejectOnly:
+		return command + " --reject"
 	case q.Approval:
 		return command + " (--approve | --reject)"
 	case len(q.Fields) > 0:
 		return command
 	case q.SendsBoolean:
 		return command + " (--approve | --reject | TEXT)"
-	case q.HandwrittenOnly:
-		return command + " --part JSON"
 	case q.Delegation.Status.Phase == v1alpha1.PhaseAuthRequired:
 		return command + " --from-secret SECRET/KEY"
 	case q.ApprovalRefusal() != "":

@@ -81,6 +81,8 @@ type traits struct {
 	asksInHistory bool
 	// asksWithForm makes the agent ask with ADK's tool confirmation. Like ADK, it also continues after any other reply.
 	asksWithForm bool
+	// approvesNewestCall makes that form kagent-langgraph's, whose decisions name no call.
+	approvesNewestCall bool
 	// private keeps other namespaces from using the RemoteAgent.
 	private bool
 	// hidesHistory makes the agent return its tasks without a history.
@@ -448,6 +450,7 @@ func (a *agent) acceptReply(t *task, message gjson.Result) (code int) {
 		messageID:    message.Get("messageId").Str,
 		text:         message.Get("parts.0.text").Str,
 		formResponse: formResponse(message),
+		formDecision: formDecision(message),
 		question:     t.question(),
 	}
 

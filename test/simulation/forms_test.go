@@ -282,7 +282,7 @@ func (a *agent) expectDecisions(want ...bool) {
 	var got []bool
 	for _, t := range a.listTasksOf("pay") {
 		for _, r := range t.replies {
-			got = append(got, r.formResponse.Get("response.confirmed").Bool())
+			got = append(got, r.formDecision == forms.Approve)
 		}
 	}
 
@@ -319,10 +319,15 @@ func (t *task) questionParts() []any {
 		return textParts(t.question())
 	}
 
+	mark := "adk_type"
+	if t.agent.approvesNewestCall {
+		mark = "kagent_type"
+	}
+
 	// The arguments are as large as the result, so that some forms need a store.
 	tool := map[string]any{"name": "pay", "args": map[string]any{"for": t.result()}}
 	return []any{map[string]any{
-		"metadata": map[string]any{"adk_type": "function_call", "adk_is_long_running": true},
+		"metadata": map[string]any{mark: "function_call", "adk_is_long_running": true},
 		"data": map[string]any{
 			"id":   t.question(),
 			"name": "adk_request_confirmation",
@@ -334,6 +339,18 @@ func (t *task) questionParts() []any {
 // formResponse returns the function response in a message, if it has one.
 func formResponse(message gjson.Result) gjson.Result {
 	return message.Get(`parts.#(metadata.adk_type=="function_response").data`)
+}
+
+// formDecision returns the decision in a message's answer to either form, or "" if it has none.
+func formDecision(message gjson.Result) forms.Decision {
+	switch formResponse(message).Get("response.confirmed").Raw {
+	case "true":
+		return forms.Approve
+	case "false":
+		return forms.Reject
+	default:
+		return forms.Decision(message.Get("parts.#.data.decision_type|0").Str)
+	}
 }
 
 // checkReplyBodies checks each attempt of a reply, whether or not the agent has accepted it.
@@ -361,8 +378,8 @@ func (h *history) checkDecision(arrived arrival) {
 	sender := h.findSender(arrived.messageID, arrived.at)
 	text := *sender.last().Spec.Message.Parts[0].Text
 
-	want, fits := map[string]string{"approve": "true", "reject": "false"}[strings.ToLower(text)]
-	if !fits || formResponse(arrived.message).Get("response.confirmed").Raw != want {
+	got := formDecision(arrived.message)
+	if got == "" || string(got) != strings.ToLower(text) {
 		h.violate(promiseForm, "%s says %q, and is sent at %s as %s", sender, text, h.when(arrived.at), arrived.message.Get("parts"))
 	}
 }

@@ -74,6 +74,7 @@ func allScenarios() map[string]func(*world) {
 		formScenarios,
 		inputTimeoutScenarios,
 		lifecycleScenarios,
+		newestCallScenarios,
 		pollScenarios,
 		queueScenarios,
 		rateLimitScenarios,

@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 )
 
 // This file has the tasks in an agent's ledger.
@@ -79,6 +80,8 @@ type reply struct {
 	text      string
 	// formResponse is empty unless the reply fills in a form.
 	formResponse gjson.Result
+	// formDecision is empty unless the reply approves or rejects in a form.
+	formDecision forms.Decision
 	// question is the one that was open when the reply arrived.
 	question string
 }

@@ -323,7 +323,7 @@ spec:
                         description: |-
                           expect names the evidence of the job's work. If the agent reports success without it, the job is Failed with the
                           reason ExpectationNotMet. The work may have been done then, so retry doesn't apply.
-                          If the task fails after an expected tool has succeeded, the reason is FailedAfterWork.
+                          If the task fails after an expected tool was called, the reason is FailedAfterWork.
                           It is limited to 8 KiB. Changing it doesn't affect a Delegation that has failed. It can't be added or changed once
                           the job is Completed, unless a user has marked the job as done.
                         minProperties: 1
@@ -625,7 +625,7 @@ spec:
                       retry:
                         description: |-
                           retry runs the job again if the agent reports its task as failed. A failed task may have done part of its work.
-                          It doesn't apply if a tool that expect names has succeeded, or if the agent loses the task, unless onUnknown: Resend
+                          It doesn't apply if a tool that expect names was called, or if the agent loses the task, unless onUnknown: Resend
                           declares that the job may run twice.
                           The Delegation is Pending in between, and Failed only after the last retry.
                           Changing it doesn't restart a Delegation that has finished.

@@ -40,8 +40,9 @@ func decodeQuestion(rawTask Object, task *wire.Task) {
 	}
 
 	if form != nil {
-		text := formText(form, request, task.MessageParts)
+		text, parsed := readForm(form, request, task.MessageParts)
 		task.Message = strings.Clone(textutil.Excerpt(text, maxPreview))
+		task.ApprovesNewestCall = parsed.ApprovesNewestCall
 		task.MessageParts = slices.Insert(task.MessageParts, 0, newJSONPart(request, form.Filename()))
 		return
 	}
@@ -100,16 +101,17 @@ func matchForm(question *forms.Question) (forms.Form, []byte) {
 	return nil, nil
 }
 
-// formText renders a form's request and the message parts that accompany it for display.
-func formText(form forms.Form, rawRequest []byte, parts []wire.ArtifactPart) string {
+// readForm parses a form's request, and renders it for display with the message parts that accompany it. The parsed
+// request is empty if it is too large.
+func readForm(form forms.Form, rawRequest []byte, parts []wire.ArtifactPart) (string, forms.Request) {
 	// Shorten the text first, because Describe searches it once per note.
 	text := textutil.Excerpt(joinTextParts(parts, "\n"), 2*maxPreview)
 	if len(rawRequest) > maxParsedBytes {
-		return "[" + form.Filename() + " is too large for a preview]\n" + text
+		return "[" + form.Filename() + " is too large for a preview]\n" + text, forms.Request{}
 	}
 
 	request := form.Read(gjson.ParseBytes(rawRequest))
-	return cmp.Or(request.Describe(text), string(rawRequest))
+	return cmp.Or(request.Describe(text), string(rawRequest)), request
 }
 
 // canonicalizeData removes the data parts that a form's request replaces, and sorts the members of the rest.

@@ -110,6 +110,10 @@ type Request struct {
 	DataOnly bool
 	// HandwrittenOnly is true if the request is unreadable or of an unknown type, so that nothing can be encoded.
 	HandwrittenOnly bool
+	// ApprovesNewestCall is true if an approval can't name its call. See the function [ApprovesNewestCall].
+	ApprovesNewestCall bool
+	// RejectOnly is true if the question's status allows nothing but a rejection.
+	RejectOnly bool
 
 	// needsPerson is true if the agent requires a human to answer.
 	needsPerson bool

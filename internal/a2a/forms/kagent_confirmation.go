@@ -70,8 +70,13 @@ func (kagentConfirmation) Read(stored gjson.Result) Request {
 		request.Fields[i].Required = !request.Approval
 	}
 
+	request.ApprovesNewestCall = slices.ContainsFunc(confirmations, isFromKagentLangGraph)
 	request.encode = func(answer *Answer) error { return encodeKagentReply(answer, &request, confirmations) }
 	return request
+}
+
+func isFromKagentLangGraph(confirmation gjson.Result) bool {
+	return !strings.HasPrefix(confirmation.Get("id").Str, adkCallPrefix)
 }
 
 // pendingKagentCalls returns the calls that a confirmation lets run. If a subagent asks, these are the subagent's
@@ -128,11 +133,12 @@ func encodeKagentReply(answer *Answer, request *Request, confirmations []gjson.R
 		return err
 	}
 
+	if request.ApprovesNewestCall {
+		return answer.setDataParts(nil, reply.asDecision())
+	}
+
 	var responses []object
 	for _, confirmation := range confirmations {
-		if !strings.HasPrefix(confirmation.Get("id").Str, adkCallPrefix) {
-			return answer.setDataParts(nil, reply.asDecision())
-		}
 		responses = append(responses, reply.asResponseTo(confirmation))
 	}
 

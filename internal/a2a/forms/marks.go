@@ -56,10 +56,9 @@ func kagentDecision(part v1alpha1.Part) string {
 	return gjson.GetBytes(part.Data.Raw, "decision_type").Str
 }
 
-// ErrInheritedQuestion explains why a reply for which [ApprovesNewestCall] holds can't answer an inherited question.
-var ErrInheritedQuestion = errors.New("the question was inherited from a deleted job, and the agent would approve " +
-	"the newest call of its context, which may be another one; reject it and create a new job, " +
-	"which repeats what ran before the question")
+// ErrRejectOnly refuses a reply for which [ApprovesNewestCall] holds, if another task may be in its job's context.
+var ErrRejectOnly = errors.New("the question can only be rejected, because the agent would approve " +
+	"the newest call of its context, which may be another job's")
 
 // ApprovesNewestCall reports whether a reply approves without naming a call, in a way that kagent's Python runtimes
 // (0.10) apply to the newest call of the context. A batch also approves the calls that it doesn't name.

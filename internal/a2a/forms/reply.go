@@ -55,6 +55,9 @@ var (
 // an error that is suitable for display to the user.
 func (r *Request) Encode(answer Answer) (v1alpha1.MessageTemplate, error) {
 	answer.Message = *answer.Message.DeepCopy()
+	if r.RejectOnly && !answer.rejects() {
+		return answer.Message, ErrRejectOnly
+	}
 	if err := r.normalizeAnswer(&answer); err != nil {
 		return answer.Message, err
 	}
@@ -175,6 +178,11 @@ func (r *Request) isHandwritten(answer *Answer) bool {
 // isStructured reports whether the answer has a decision or field values.
 func (a *Answer) isStructured() bool {
 	return a.Decision != "" || len(a.Values) > 0
+}
+
+// rejects reports whether the answer is a rejection, which may be handwritten.
+func (a *Answer) rejects() bool {
+	return a.Decision == Reject || (a.Decision == "" && IsRejection(a.Message))
 }
 
 // isTextOnly reports whether the answer has text, but neither a decision nor field values.

@@ -28,7 +28,11 @@ func StoredRequest(question *v1alpha1.Question) *v1alpha1.ArtifactStatus {
 // it is unreadable.
 func ReadQuestion(question *v1alpha1.Question, content []byte) Request {
 	if entry := StoredRequest(question); entry != nil {
-		return Read(ByFilename(entry.Name), content)
+		request := Read(ByFilename(entry.Name), content)
+		if question.RejectOnly {
+			request.allowOnlyRejection()
+		}
+		return request
 	}
 
 	mayHaveLostForm := question.OmittedArtifacts != nil && len(question.Artifacts) == 0
@@ -43,6 +47,13 @@ func ReadQuestion(question *v1alpha1.Question, content []byte) Request {
 		return Request{DataOnly: true, checkText: refuseDecision}
 	}
 	return Request{}
+}
+
+// allowOnlyRejection also drops the fields, because kagent takes their answers for an approval of every pending call.
+func (r *Request) allowOnlyRejection() {
+	r.RejectOnly = true
+	r.Approval = true
+	r.Fields = nil
 }
 
 func hasContent(entry v1alpha1.ArtifactStatus) bool {

@@ -39,6 +39,10 @@ const (
 	UnknownFormAdvice = "The question is data of an unknown form: reply with the data that the agent expects, " +
 		"or have the agent add a text"
 
+	// RejectOnlyAdvice follows a question that can't be approved.
+	RejectOnlyAdvice = "The question can only be rejected, because the agent would approve the newest call of its " +
+		"context, which may be another job's"
+
 	// ApprovalAdvice follows any other question.
 	ApprovalAdvice = "If it asks for an approval, the reply's text is approve or reject"
 

@@ -257,6 +257,14 @@ func (q *Question) ApprovalRefusal() string {
 	return ""
 }
 
+// RejectOnlyNote explains why the question can only be rejected. It is empty for any other question.
+func (q *Question) RejectOnlyNote() string {
+	if !q.RejectOnly {
+		return ""
+	}
+	return forms.ErrRejectOnly.Error()
+}
+
 // RequestMetadata returns the job's spec.requestMetadata for display. A reply is sent with it, so it may determine for
 // whom an approved tool runs.
 func (q *Question) RequestMetadata() []forms.Argument {
@@ -279,9 +287,6 @@ func (q *Question) Build(a forms.Answer, d v1alpha1.Delegation) (_ *v1alpha1.Del
 	d.Spec.Message, err = q.Encode(a)
 	if err != nil {
 		return nil, err
-	}
-	if forms.ApprovesNewestCall(d.Spec.Message) && record.HasInheritedQuestion(q.Delegation) {
-		return nil, forms.ErrInheritedQuestion
 	}
 
 	d.Name = q.freeName

@@ -266,36 +266,29 @@ func TestLookupCancelsNoFollowUpThatRepeatsTheMessage(t *testing.T) {
 	}
 }
 
-// kagent-langgraph 0.10 applies a decision to the newest call of the context, which another job may have made while
-// this one was deleted.
-func TestInheritedQuestionCannotBeApprovedWithoutNamingItsCall(t *testing.T) {
+// kagent-langgraph 0.10 applies a decision to the newest call of the context, which anyone can derive from a messageId.
+func TestPluginOffersOnlyARejectionIfAnApprovalMayReachAnotherCall(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.StartManager()
 	url := startRPCAgent(t, "0.3", (&unnamedCallsAgent{}).respond)
-	job := orphan(s.Delegation("job")).MessageID("m-1")
-	s.Create(s.RemoteAgent(url).Build(), job.Build())
-	deleted := s.AwaitPhase("job", v1alpha1.PhaseInputRequired)
-	s.Delete(deleted)
-	s.AwaitGone(deleted)
-	s.Create(job.Build())
+	s.Create(s.RemoteAgent(url).Build(), s.Delegation("job").MessageID("m-1").Build())
 	s.AwaitPhase("job", v1alpha1.PhaseInputRequired)
 
-	t.Log("The plugin and the manager refuse an approval")
-	if ran := s.Plugin("", "reply", "job", "--approve"); ran.Code == 0 || !strings.Contains(ran.Output, "inherited") {
-		t.Errorf("the plugin exited with %d; want it to refuse the inherited question:\n%s", ran.Code, ran.Output)
+	t.Log("The question says that it can only be rejected")
+	question := s.Plugin("", "reply", "job").Output
+	if !strings.Contains(question, "can only be rejected") || strings.Contains(question, "--approve") {
+		t.Errorf("want the plugin to offer only a rejection:\n%s", question)
 	}
-	s.Create(s.Reply("approval", "job", "approve").Build())
-	s.AwaitReason("approval", v1alpha1.ReasonRejected, "inherited from a deleted job", "repeats what ran before")
+
+	t.Log("The plugin refuses an approval")
+	if ran := s.Plugin("", "reply", "job", "--approve"); ran.Code == 0 {
+		t.Errorf("the plugin exited with 0; want it to refuse:\n%s", ran.Output)
+	}
 
 	t.Log("A rejection is sent")
-	s.Create(s.Reply("rejection", "job", "reject").Build())
-	s.AwaitPhase("rejection", v1alpha1.PhaseCompleted)
-
-	t.Log("The next question is the job's own")
-	s.AwaitQuestion("job", 2)
-	s.Create(s.Reply("second-approval", "job", "approve").Build())
-	s.AwaitPhase("second-approval", v1alpha1.PhaseCompleted)
+	s.Plugin("", "reply", "job", "--reject")
+	s.AwaitPhase("job-reply-1", v1alpha1.PhaseCompleted)
 }
 
 // unnamedCallsAgent has one task, which asks for an approval after each message, as kagent-langgraph does.
