@@ -4,6 +4,7 @@
 package record
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -33,6 +34,9 @@ func NewReply(d *v1alpha1.Delegation) *v1alpha1.Reply {
 			hasMore = true
 		}
 	}
+
+	// A reply to a generic form repeats its data as text.
+	previews = slices.Compact(previews)
 
 	return &v1alpha1.Reply{
 		Name:    d.Name,

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // maxFlatSchemaBytes limits the untrusted JSON that the manager parses as a candidate schema on every poll.
@@ -21,7 +23,7 @@ var schemaMembers = []string{
 var scalarTypes = []string{"string", "number", "integer", "boolean"}
 
 // flatSchema is the framework-independent fallback for a JSON Schema of strings, numbers, booleans and enums. The reply
-// is a data part with the values.
+// has the values both as text and as a data part.
 type flatSchema struct{}
 
 func (flatSchema) Filename() string { return "input-schema.json" }
@@ -56,9 +58,28 @@ func (flatSchema) Read(stored gjson.Result) Request {
 		if answer.isTextOnly() && (request.Approval || len(request.Fields) > 1) {
 			return answer.prependTextParts()
 		}
-		return request.encodeAsData(answer)
+		return request.encodeAsTextAndData(answer)
 	}
 	return request.withoutCommentField()
+}
+
+// encodeAsTextAndData repeats the data part as text, because an agent may ask with a schema and read only text. The
+// sample adk_expense_reimbursement in https://github.com/a2aproject/a2a-samples does.
+func (s *schemaRequest) encodeAsTextAndData(answer *Answer) error {
+	reason := answer.Text
+	if err := s.encodeAsData(answer); err != nil {
+		return err
+	}
+
+	// An agent that searches the text for "approve" would take {"approved":false} for a yes.
+	if answer.Decision == Reject {
+		answer.Text = reason
+		return answer.prependTextParts()
+	}
+
+	values := string(answer.Message.Parts[0].Data.Raw)
+	answer.Message.Parts = slices.Insert(answer.Message.Parts, 0, v1alpha1.Part{Text: &values})
+	return nil
 }
 
 // addSiblingNotes adds the members next to the schema as notes, because they may affect the user's decision.

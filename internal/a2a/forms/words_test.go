@@ -66,11 +66,11 @@ func TestWordsAreEncodedWhereTheFormLeavesNoDoubt(t *testing.T) {
 			path:     "parts.#.data.resume",
 			want:     `[42]`,
 		},
-		"the only field of a flat schema gets the value": {
+		"the only field of a flat schema gets the value, and the words are sent too": {
 			question: askWith(`{"data":{"type":"object","properties":{"proceed":{"type":"boolean"}}}}`),
 			reply:    words("false"),
-			path:     "parts.#.data",
-			want:     `[{"proceed":false}]`,
+			path:     "[parts.#.text,parts.#.data]",
+			want:     `[["false"],[{"proceed":false}]]`,
 		},
 		"a form that sends text too keeps the spelling": {
 			question: askForAPerson(),

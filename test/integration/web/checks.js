@@ -115,7 +115,8 @@ const checks = {
     await choose(page, 'No');
     await page.getByRole('spinbutton', { name: 'Closing rate' }).fill('1.07');
     await press(page, 'Send');
-    assert.deepEqual(getSpec('mine-reply-1').message.parts, [{ data: { currency: 'CHF', final: false, rate: 1.07 } }]);
+    const data = { currency: 'CHF', final: false, rate: 1.07 };
+    assert.deepEqual(getSpec('mine-reply-1').message.parts, [{ text: JSON.stringify(data) }, { data }]);
   },
 
   async replyTwice(...addresses) {
