@@ -125,6 +125,11 @@ const (
 
 // scaffolds is keyed by section title.
 var scaffolds = map[string]scaffold{
+	"Exit codes": {
+		setup: `kubectl delegation create review --agent finance --text 'Review this' --expect-tool merge`,
+		verify: `prints Failed kubectl get delegation review -o jsonpath='{.status.phase}'
+			exits 1 kubectl wait delegation/review --for=condition=Succeeded --timeout=0`,
+	},
 	"Get a first result": {
 		setup:  `git() { printf '%s\n' '-rent: 8447.53' '+rent: 8474.53'; }`,
 		verify: `prints '^# Reconciliation of 2026-09' head -1 review.md`,
