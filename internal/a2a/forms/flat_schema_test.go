@@ -21,13 +21,15 @@ func TestFlatSchemaForm(t *testing.T) {
 			question:    askWith(`{"text":"Which rate?"}`, `{"data":`+schema+`}`),
 			wantPreview: "Which rate?",
 			answer:      forms.Answer{Values: map[string][]string{"currency": {"CHF"}, "final": {"false"}, "rate": {"1.07"}}},
-			wantParts:   `{"text":"{\"currency\":\"CHF\",\"final\":false,\"rate\":1.07}"},{"data":{"currency":"CHF","final":false,"rate":1.07}}`,
+			wantParts: `{"text":"{\"currency\":\"CHF\",\"final\":false,\"rate\":1.07}"},
+				{"data":{"currency":"CHF","final":false,"rate":1.07}}`,
 		},
 		"the schema may be next to a message": {
 			question:    askWith(`{"data":{"message":"Which rate?","limit":5,"requestedSchema":` + schema + `}}`),
 			wantPreview: "Which rate?\nlimit: 5",
 			answer:      forms.Answer{Values: map[string][]string{"currency": {"CHF"}, "final": {"false"}, "rate": {"1.07"}}},
-			wantParts:   `{"text":"{\"currency\":\"CHF\",\"final\":false,\"rate\":1.07}"},{"data":{"currency":"CHF","final":false,"rate":1.07}}`,
+			wantParts: `{"text":"{\"currency\":\"CHF\",\"final\":false,\"rate\":1.07}"},
+				{"data":{"currency":"CHF","final":false,"rate":1.07}}`,
 		},
 		"a value must be a choice of the referenced definition": {
 			question:    askWith(`{"data":` + schema + `}`),
