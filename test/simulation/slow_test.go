@@ -114,6 +114,16 @@ var slowScenarios = map[string]func(*world){
 		a.expectTasks("pay", failed, completed)
 	},
 
+	"slow send of a forced retry outlasts the task of the abandoned attempt during a rollout": func(w *world) {
+		a := w.forceRetryOfSlowSend(withRetries(2))
+		time.Sleep(6 * time.Minute) // both tasks end within the drain
+
+		w.restartManager()
+
+		w.expectPhaseAfter(5*time.Minute, "pay", v1alpha1.PhaseCompleted)
+		a.expectTasks("pay", failed, completed)
+	},
+
 	"slow send of a canceled forced retry outlasts the task of the abandoned attempt": func(w *world) {
 		a := w.forceRetryOfSlowSend()
 
@@ -212,7 +222,7 @@ func awaitSlowResponse(kind traits) func(*world) {
 // forceRetryOfSlowSend abandons the send of the job "pay", and returns while its forced retry is being sent. The agent
 // lists only tasks that have ended. The first task fails in seven minutes, and the second completes in ten.
 func (w *world) forceRetryOfSlowSend(options ...option) *agent {
-	a := w.setUp(traits{holdsResponse: true, storesLate: true, private: true})
+	_, a := w.setUpLeader(traits{holdsResponse: true, storesLate: true})
 	a.submit(books, script{Name: "pay", Work: 10 * time.Minute, Failures: 1}, options...)
 	time.Sleep(3 * time.Minute)
 
