@@ -63,14 +63,13 @@ func (e *executor) Execute(ctx context.Context, call *a2asrv.ExecutorContext) it
 
 // runTask runs the workflow, and reports its tools and its outcome.
 func (e *executor) runTask(ctx context.Context, task *a2a.Task, yield yieldFunc) {
-	var tools toolLog
-	report, err := e.runWorkflow(ctx, task, &tools)
+	tools := &toolLog{task: task, tasks: e.tasks, yield: yield}
+	report, err := e.runWorkflow(ctx, task, tools)
 	if ctx.Err() != nil || errors.Is(err, context.Canceled) {
 		return // Cancel sets the status
 	}
 
-	// The tools are reported after an error too, because a retry would repeat their work.
-	if !tools.report(task, yield) {
+	if err := tools.flush(ctx); err != nil {
 		return
 	}
 	if err != nil {
@@ -109,12 +108,8 @@ func withReply(waiting *a2a.Task, reply *a2a.Message) *a2a.Task {
 // startTask stores the task, marks it as working and waits for the configured delay. It returns false if the task is
 // canceled in the meantime.
 func (e *executor) startTask(ctx context.Context, task *a2a.Task, yield yieldFunc) bool {
-	// The SDK stores events in the background. If a crash left a posting but no task, a retry would post again.
-	stored := e.tasks.nextWrite(task.ID)
-	if !yield(task, nil) {
-		return false
-	}
-	if err := waitFor(ctx, stored); err != nil {
+	// If a crash left a posting but no task, a retry would post again.
+	if err := e.tasks.emit(ctx, task, yield); err != nil {
 		return false
 	}
 
@@ -125,7 +120,7 @@ func (e *executor) startTask(ctx context.Context, task *a2a.Task, yield yieldFun
 
 	if task.Status.State == a2a.TaskStateSubmitted {
 		working := a2a.NewStatusUpdateEvent(task, a2a.TaskStateWorking, nil)
-		if !yield(working, nil) {
+		if err := e.tasks.emit(ctx, working, yield); err != nil {
 			return false
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -158,11 +159,11 @@ func (s *Server) withMiddleware(handler a2asrv.RequestHandler, tasks *watchedTas
 	return &a2asrv.InterceptedHandler{Handler: handler, Interceptors: interceptors}, nil
 }
 
-// resumeTasks replays each task's last message, bypassing deduplication. The SDK starts an execution and leaves the
-// history unchanged.
+// resumeTasks replays each task's last user message, bypassing deduplication. The SDK starts an execution and leaves
+// the history unchanged.
 func resumeTasks(ctx context.Context, sdk a2asrv.RequestHandler, tasks []*taskstore.StoredTask) error {
 	for _, stored := range tasks {
-		message := lastMessage(stored.Task)
+		message := lastUserMessage(stored.Task)
 		message.TaskID = stored.Task.ID
 
 		req := &a2a.SendMessageRequest{Message: message, Config: &a2a.SendMessageConfig{ReturnImmediately: true}}
@@ -174,6 +175,13 @@ func resumeTasks(ctx context.Context, sdk a2asrv.RequestHandler, tasks []*taskst
 	return nil
 }
 
-func lastMessage(task *a2a.Task) *a2a.Message {
-	return task.History[len(task.History)-1]
+// lastUserMessage returns the task's latest reply, or else its request.
+func lastUserMessage(task *a2a.Task) *a2a.Message {
+	for _, message := range slices.Backward(task.History) {
+		if message.Role == a2a.MessageRoleUser {
+			return message
+		}
+	}
+
+	return task.History[0]
 }

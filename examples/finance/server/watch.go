@@ -43,6 +43,17 @@ func (w *watchedTasks) Update(ctx context.Context, req *taskstore.UpdateRequest)
 	return version, nil
 }
 
+// emit yields an event, and waits until the SDK has stored it in the background. All earlier events of the task must
+// be stored already. It returns an error if the execution has been canceled.
+func (w *watchedTasks) emit(ctx context.Context, event a2a.Event, yield yieldFunc) error {
+	stored := w.nextWrite(event.TaskInfo().TaskID)
+	if !yield(event, nil) {
+		return context.Canceled
+	}
+
+	return waitFor(ctx, stored)
+}
+
 // nextWrite returns a channel that is closed after the task's next write.
 func (w *watchedTasks) nextWrite(id a2a.TaskID) <-chan struct{} {
 	written, _ := w.watches.LoadOrStore(id, make(chan struct{}))

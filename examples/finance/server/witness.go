@@ -102,7 +102,7 @@ func (w *witness) Update(ctx context.Context, req *taskstore.UpdateRequest) (tas
 
 	wasWaiting := req.PrevTask.Status.State == a2a.TaskStateInputRequired
 	if wasWaiting && req.Task.Status.State == a2a.TaskStateWorking {
-		w.updateRecord(lastMessage(req.Task).ID, func(r *Record) { r.Continued++ })
+		w.updateRecord(lastUserMessage(req.Task).ID, func(r *Record) { r.Continued++ })
 	}
 
 	return version, nil

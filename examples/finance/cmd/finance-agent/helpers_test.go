@@ -239,6 +239,46 @@ func expectCrash(t *testing.T, err error) {
 	}
 }
 
+// crashInSecondPosting returns a task whose agent has crashed after the ledger received its second posting.
+func crashInSecondPosting(t *testing.T, dataDirFlag string) *a2a.Task {
+	t.Helper()
+
+	a := startAgent(t, dataDirFlag, "--crash-in-step=6")
+	task := a.send(newRequest(t), a2a.TaskStateInputRequired, "")
+	_, _ = a.trySend(newReply(task, "approve")) // the crash may take the response
+	expectCrash(t, a.cmd.Wait())
+
+	return task
+}
+
+// expectReports compares the tool's name and the call's id of each report of one type in a task's history.
+func expectReports(t *testing.T, task *a2a.Task, reportType string, want ...string) {
+	t.Helper()
+
+	var got []string
+	for _, message := range task.History {
+		for _, part := range message.Parts {
+			if report, ok := part.Data().(map[string]any); ok && part.Metadata["type"] == reportType {
+				got = append(got, fmt.Sprint(report["name"], " ", report["id"]))
+			}
+		}
+	}
+
+	if !slices.Equal(got, want) {
+		t.Errorf("got the %s reports %q, want %q", reportType, got, want)
+	}
+}
+
+func countUserMessages(task *a2a.Task) int {
+	count := 0
+	for _, message := range task.History {
+		if message.Role == a2a.MessageRoleUser {
+			count++
+		}
+	}
+	return count
+}
+
 func asTask(t *testing.T, result a2a.SendMessageResult) *a2a.Task {
 	t.Helper()
 

@@ -101,14 +101,35 @@ func TestCrashInEachPostingStepPostsOnce(t *testing.T) {
 		if got.ID != task.ID {
 			t.Errorf("got the task %s, want %s", got.ID, task.ID)
 		}
-		if len(got.History) != 4 {
-			t.Errorf("the history has %d messages, want the request, the question, the reply and the tools", len(got.History))
+		if count := countUserMessages(got); count != 2 {
+			t.Errorf("the history has %d user messages, want the request and the reply", count)
 		}
 		if len(got.Artifacts) != 2 {
 			t.Errorf("the task has %d artifacts, want 2", len(got.Artifacts))
 		}
 	}
 	a.expectPostings(task, 2, 2, 2, 2)
+}
+
+func TestPostingThatCrashInterruptsIsReportedAsTwoCalls(t *testing.T) {
+	dir := "--data-dir=" + t.TempDir()
+	task := crashInSecondPosting(t, dir)
+
+	a := startAgent(t, dir)
+	completed := a.await(task, a2a.TaskStateCompleted, "")
+
+	expectReports(t, completed, "tool_call", "post call-2", "post call-3", "post call-3", "post call-4", "post call-5")
+}
+
+func TestCanceledTaskReportsItsOpenCall(t *testing.T) {
+	dir := "--data-dir=" + t.TempDir()
+	task := crashInSecondPosting(t, dir)
+
+	a := startAgent(t, dir, "--delay=1h")
+	canceled := a.cancel(task)
+
+	expectReports(t, canceled, "tool_call", "post call-2", "post call-3")
+	expectReports(t, canceled, "tool_result", "reconcile call-1", "post call-2")
 }
 
 func TestSignalsLoseNeitherTaskNorReply(t *testing.T) {
@@ -136,12 +157,9 @@ func TestSignalsLoseNeitherTaskNorReply(t *testing.T) {
 
 func TestCancellationListsPostingThatCrashLeftUnrecorded(t *testing.T) {
 	dir := "--data-dir=" + t.TempDir()
-	a := startAgent(t, dir, "--crash-in-step=6")
-	task := a.send(newRequest(t), a2a.TaskStateInputRequired, "")
-	_, _ = a.trySend(newReply(task, "approve")) // the crash may take the response
-	expectCrash(t, a.cmd.Wait())
+	task := crashInSecondPosting(t, dir)
 
-	a = startAgent(t, dir, "--delay=1h")
+	a := startAgent(t, dir, "--delay=1h")
 	a.cancel(task)
 
 	a.await(task, a2a.TaskStateCanceled, "L-0046 450.00 (P-1), B-0166 9110.81 (P-2).")
@@ -213,8 +231,8 @@ func TestOneOfConcurrentRepliesIsAccepted(t *testing.T) {
 	if got := accepted.Load(); got != 1 {
 		t.Errorf("%d replies were accepted, want 1", got)
 	}
-	if len(task.History) != 4 {
-		t.Errorf("the history has %d messages, want the request, the question, one reply and the tools", len(task.History))
+	if count := countUserMessages(task); count != 2 {
+		t.Errorf("the history has %d user messages, want the request and one reply", count)
 	}
 }
 
