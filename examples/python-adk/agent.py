@@ -17,6 +17,7 @@ from a2a.server.tasks import DatabaseTaskStore
 from google.adk import Agent
 from google.adk.a2a.utils.agent_card_builder import AgentCardBuilder
 from google.adk.apps import App, ResumabilityConfig
+from google.adk.artifacts import FileArtifactService
 from google.adk.integrations.openai import OpenAILlm
 from google.adk.tools import FunctionTool
 from sqlalchemy.ext.asyncio import create_async_engine
@@ -78,6 +79,7 @@ agent = Agent(
 )
 app = App(name="shop", root_agent=agent, resumability_config=ResumabilityConfig(is_resumable=True))
 sessions = ResumableSessionService(f"sqlite+aiosqlite:///{DATA}/sessions.db", **ONE_CONNECTION)
+files = FileArtifactService(DATA / "files")
 tasks = DatabaseTaskStore(create_async_engine(f"sqlite+aiosqlite:///{DATA}/tasks.db", **ONE_CONNECTION))
 
 
@@ -86,7 +88,7 @@ async def main() -> None:
 
     # ADK's to_a2a builds such a server too, but hides the handler that resume_tasks needs.
     card = await AgentCardBuilder(agent=agent, rpc_url=f"{PUBLIC_URL}/a2a").build()
-    handler = DefaultRequestHandler(Resumable(AppExecutor(app, sessions), tasks), tasks, card)
+    handler = DefaultRequestHandler(Resumable(AppExecutor(app, sessions, files), tasks), tasks, card)
     server = Starlette(
         routes=[*create_agent_card_routes(card), *create_jsonrpc_routes(handler, "/a2a")],
         lifespan=lambda _app: resume_tasks(handler, tasks),

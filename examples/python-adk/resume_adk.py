@@ -14,21 +14,27 @@ from contextlib import aclosing
 from a2a.server.agent_execution import RequestContext
 from a2a.server.events import EventQueue
 from a2a.server.tasks import TaskUpdater
-from a2a.types import Part
+from a2a.types import Part, Task
 from google.adk import Event, Runner
 from google.adk.a2a.converters.part_converter import A2APartToGenAIPartConverter
 from google.adk.a2a.converters.request_converter import AgentRunRequest, convert_a2a_request_to_agent_run_request
 from google.adk.a2a.executor.a2a_agent_executor import A2aAgentExecutor
 from google.adk.a2a.executor.config import A2aAgentExecutorConfig
+from google.adk.a2a.executor.interceptors.include_artifacts_in_a2a_event import (
+    include_artifacts_in_a2a_event_interceptor,
+)
 from google.adk.agents import InvocationContext
 from google.adk.apps import App
+from google.adk.artifacts import BaseArtifactService
 from google.adk.flows.llm_flows.functions import generate_request_confirmation_event
 from google.adk.sessions import DatabaseSessionService, Session
-from google.genai.types import FinishReason
+from google.adk.tools.tool_confirmation import ToolConfirmation
+from google.genai.types import FinishReason, ModelContent
 
 from resume import describe_error
 
 TAG = "a2a_message"
+CONFIRMATION = "adk_request_confirmation"  # the function with which ADK asks for an approval
 
 logger = logging.getLogger(__name__)
 
@@ -59,12 +65,19 @@ def _move_open_call_to_end(events: list[Event]) -> None:
 
 
 class AppExecutor(A2aAgentExecutor):
-    """Serves a resumable app with a single agent."""
+    """Serves a resumable app with a single agent. Each file that a tool saves becomes an artifact of the task.
 
-    def __init__(self, app: App, sessions: ResumableSessionService) -> None:
-        config = A2aAgentExecutorConfig(request_converter=_tagged_request)
+    `files` must survive a restart, because a resumed task sends its files again.
+    """
+
+    def __init__(self, app: App, sessions: ResumableSessionService, files: BaseArtifactService) -> None:
+        runner = _ResumingRunner(app=app, session_service=sessions, artifact_service=files)
+        config = A2aAgentExecutorConfig(
+            request_converter=_tagged_request,
+            execute_interceptors=[include_artifacts_in_a2a_event_interceptor],
+        )
         # Without use_legacy, a caller could select ADK's other executor, which adds artifacts before the work is done.
-        super().__init__(runner=_ResumingRunner(app=app, session_service=sessions), config=config, use_legacy=True)
+        super().__init__(runner=runner, config=config, use_legacy=True)
 
     async def execute(self, context: RequestContext, event_queue: EventQueue) -> None:
         updater = TaskUpdater(event_queue, context.task_id, context.context_id)
@@ -72,7 +85,7 @@ class AppExecutor(A2aAgentExecutor):
         if _starts_task_with_tool_part(context):
             cause = "A new task can't start with a tool's call or response. Reply to the task that asked."
             await updater.reject(updater.new_agent_message([Part(text=cause)]))
-        elif context.current_task.artifacts:  # the only artifact is the result, which ADK would add a second time
+        elif _has_result(context.current_task):  # ADK would add it a second time
             await updater.complete()
         else:
             await super().execute(context, event_queue)
@@ -82,6 +95,11 @@ def _starts_task_with_tool_part(context: RequestContext) -> bool:
     """ADK 2.17 acts on a confirmation in any task of the context, so whoever may start a task could approve."""
     is_first = context.message.message_id == context.current_task.history[0].message_id
     return is_first and any("adk_type" in part.metadata for part in context.message.parts)
+
+
+def _has_result(task: Task) -> bool:
+    """ADK 2.17 names the artifact of each saved file, but not that of the result."""
+    return any(not artifact.name for artifact in task.artifacts)
 
 
 def _tagged_request(context: RequestContext, part_converter: A2APartToGenAIPartConverter) -> AgentRunRequest:
@@ -108,6 +126,10 @@ class _ResumingRunner(Runner):
     def _failure(self, code: str, cause: str) -> Event:
         return Event(author=self.agent.name, error_code=code, error_message=cause)
 
+    def _interrupted_run(self, call: dict) -> Event:
+        """Reports a run that is in doubt. It has no id, because the result of the next run must not close it."""
+        return Event(author=self.agent.name, content=ModelContent([{"function_call": {"name": call["name"]}}]))
+
     async def _start_or_continue(self, *, user_id: str, session_id: str, **request) -> AsyncIterator[Event]:
         session = await self.session_service.get_session(app_name=self.app_name, user_id=user_id, session_id=session_id)
         tag = request["run_config"].custom_metadata[TAG]
@@ -120,6 +142,8 @@ class _ResumingRunner(Runner):
             # The first event is the message. The others may have a result or a question that didn't reach the task.
             for event in stored[1:]:
                 yield event
+            for call in _open_approved_calls(session, stored):
+                yield self._interrupted_run(call)
             request.update(invocation_id=stored[0].invocation_id, new_message=None)
 
         async with aclosing(super().run_async(user_id=user_id, session_id=session_id, **request)) as events:
@@ -138,6 +162,24 @@ class _ResumingRunner(Runner):
         question = generate_request_confirmation_event(invocation, calls, results)
         question.custom_metadata = results.custom_metadata
         return await self.session_service.append_event(session, question)
+
+
+def _open_approved_calls(session: Session, events: list[Event]) -> list[dict]:
+    """Returns the calls that the first event has approved, and that have no result in the others.
+
+    ADK 2.17 doesn't report a call again when its approval starts it, so nothing would show that a crash repeats it.
+    """
+    reply, *later = events
+    approvals = {
+        response.id
+        for response in reply.get_function_responses()
+        if response.name == CONFIRMATION and ToolConfirmation.from_response_dict(response.response).confirmed
+    }
+    returned = {response.id for event in later for response in event.get_function_responses()}
+
+    questions = [call for event in session.events for call in event.get_function_calls() if call.id in approvals]
+    approved = [question.args["originalFunctionCall"] for question in questions]
+    return [call for call in approved if call["id"] not in returned]
 
 
 def _lacks_question(events: list[Event]) -> bool:
