@@ -192,6 +192,8 @@ class Handler(BaseHTTPRequestHandler):
         order, event = match.groups()
         if event and self.command == "POST":
             ledger.count(order, event)
+            if says(order, "timeout"):
+                raise HTTPError(504, "The shop has timed out.")
         self.respond(200, ledger.events(order))
 
     def serve_model(self, request):

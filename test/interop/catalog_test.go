@@ -16,9 +16,20 @@ type framework struct {
 	resumes bool
 	// reportsTools is true if the agent's tasks show what its tools have returned, which spec.expect.tools needs.
 	reportsTools bool
+	// raisedCall is how a job lists a call that has raised an exception. It is empty unless the agent reports its tools.
+	raisedCall listing
 	// deviations has each incorrect outcome and its explanation, by the scenario's id.
 	deviations map[string]exception
 }
+
+// listing is how status.tools shows a call that hasn't succeeded.
+type listing string
+
+const (
+	listedInDoubt listing = "in doubt"
+	listedFailed  listing = "failed"
+	notListed     listing = "not listed"
+)
 
 var frameworks = []*framework{
 	adkExample, langGraphExample,
@@ -34,6 +45,7 @@ var adkExample = &framework{
 	mainPackage:  "google-adk",
 	resumes:      true,
 	reportsTools: true,
+	raisedCall:   listedInDoubt,
 }
 
 var langGraphExample = &framework{
@@ -43,6 +55,7 @@ var langGraphExample = &framework{
 	mainPackage:  "langgraph",
 	resumes:      true,
 	reportsTools: true,
+	raisedCall:   listedInDoubt,
 }
 
 var adkPython = &framework{
@@ -51,6 +64,7 @@ var adkPython = &framework{
 	program:      "agent.py",
 	mainPackage:  "google-adk",
 	reportsTools: true,
+	raisedCall:   listedInDoubt,
 	deviations: map[string]exception{
 		"fail": {want: "Failed, without the model's error", why: hidesError},
 	},
@@ -63,6 +77,7 @@ var langGraph = &framework{
 	mainPackage:  "langgraph-api",
 	env:          []string{"LANGGRAPH_CLI_NO_ANALYTICS=1", "LANGGRAPH_NO_VERSION_CHECK=1", "LOG_LEVEL=WARNING"},
 	reportsTools: true,
+	raisedCall:   notListed,
 	deviations: map[string]exception{
 		"fail":    {want: "Failed, without the model's error", why: hidesError},
 		"restart": {want: "Sending", why: langGraphLosesCall},
@@ -160,6 +175,7 @@ var kagentADK = &framework{
 	program:      "agent.py",
 	mainPackage:  "kagent-adk",
 	reportsTools: true,
+	raisedCall:   listedInDoubt,
 	deviations: map[string]exception{
 		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
 		"lost-response": {want: "Unknown", why: listsNoTasks},
@@ -172,6 +188,7 @@ var kagentLangGraph = &framework{
 	program:      "agent.py",
 	mainPackage:  "kagent-langgraph",
 	reportsTools: true,
+	raisedCall:   listedInDoubt,
 	deviations: map[string]exception{
 		"fail":          {want: "Failed, without the model's error", why: kagentHidesError},
 		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
@@ -185,6 +202,7 @@ var adk = &framework{
 	program:      "agent.mjs",
 	mainPackage:  "@google/adk",
 	reportsTools: true,
+	raisedCall:   listedFailed,
 	deviations: map[string]exception{
 		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
 		"lost-response": {want: "Unknown", why: listsNoTasks},

@@ -4,6 +4,7 @@
 package interop
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"os"
@@ -147,6 +148,21 @@ var scenarios = []*scenario{
 		needsToolReports: true,
 	},
 	{
+		id:               "timeout", // makes the shop time out after its work
+		title:            "`spec.retry`, and a tool that raises after its work",
+		run:              raiseInTool,
+		want:             "Failed (FailedAfterWork)",
+		needsToolReports: true,
+	},
+	{
+		id:               "approved-timeout",
+		title:            "`spec.retry`, and an approved tool that raises after its work",
+		run:              raiseInApprovedTool,
+		want:             "Failed (FailedAfterWork)",
+		needsQuestion:    true,
+		needsToolReports: true,
+	},
+	{
 		id:    "cancel",
 		title: "cancel",
 		run:   cancelBeforeTool,
@@ -276,7 +292,7 @@ func (e *example) runInParallel(t *testing.T, s *harness.Space, rows []*scenario
 
 // frameworkTable returns each framework's version and deviations in Markdown.
 func frameworkTable(t *testing.T) string {
-	table := markdownTable{titles: []string{"version", "reports tools", "right", "deviations"}}
+	table := markdownTable{titles: []string{"version", "reports tools", "a call that raises", "right", "deviations"}}
 
 	for _, f := range frameworks {
 		cells := 2 * len(f.scenarios())
@@ -305,7 +321,8 @@ func frameworkTable(t *testing.T) string {
 		}
 
 		score := fmt.Sprintf("%d of %d", right, cells)
-		table.rows = append(table.rows, []string{link, f.version(t), reportsTools, score, strings.Join(deviations, "<br>")})
+		raisedCall := string(cmp.Or(f.raisedCall, notListed))
+		table.rows = append(table.rows, []string{link, f.version(t), reportsTools, raisedCall, score, strings.Join(deviations, "<br>")})
 	}
 	return table.String()
 }

@@ -190,14 +190,50 @@ func failModelAfterTool(text string) func(*trial) string {
 
 // failAfterExpectedTool allows a retry, which runs the tool again unless the failed task reports the tool's result.
 func failAfterExpectedTool(r *trial) string {
-	job := r.space.Message(r.job, r.withOrder("Ship order ID, then throttle")).Agent(r.name()).Retry(1, time.Second).Build()
-	job.Spec.Expect = &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: "ship"}}}
-	r.space.Create(job)
+	r.createWithRetry("Ship order ID, then throttle", "ship")
 	r.awaitThrottling()
 
 	d := r.awaitEnd()
 	assert.Equal(r.t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", Succeeded: 1}})
 	return r.describe(d, "", 1)
+}
+
+// raiseInTool fails the task at every framework: if the model is told of the tool's exception, it fails too.
+func raiseInTool(r *trial) string {
+	r.createWithRetry("Ship order ID, then throttle", "ship")
+
+	return r.describeRaisedCall(r.awaitEnd(), "ship")
+}
+
+func raiseInApprovedTool(r *trial) string {
+	r.createWithRetry("Refund order ID, then throttle", "refund")
+	r.space.AwaitPhase(r.job, v1alpha1.PhaseInputRequired)
+
+	r.plugin("reply", r.job, "--approve")
+
+	return r.describeRaisedCall(r.awaitEnd(), "refund")
+}
+
+// describeRaisedCall also requires that the job lists the call as the framework's entry says.
+func (r *trial) describeRaisedCall(d *v1alpha1.Delegation, tool string) string {
+	r.t.Helper()
+
+	want := map[listing][]v1alpha1.ToolStatus{
+		listedInDoubt: {{Name: tool, InDoubt: 1}},
+		listedFailed:  {{Name: tool, Failed: 1}},
+		notListed:     nil,
+	}
+	assert.Equal(r.t, "tools", d.Status.Tools, want[r.framework.raisedCall])
+	return r.describe(d, "", 1)
+}
+
+// createWithRetry creates a job that expects a tool by name, and allows one retry.
+func (r *trial) createWithRetry(text, tool string) {
+	r.t.Helper()
+
+	job := r.space.Message(r.job, r.withOrder(text)).Agent(r.name()).Retry(1, time.Second).Build()
+	job.Spec.Expect = &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: tool}}}
+	r.space.Create(job)
 }
 
 // awaitThrottling waits until the model has responded to the tool's result with HTTP 429.
