@@ -212,7 +212,7 @@ func (r *replyCommand) readOpenQuestion(ctx context.Context, job, digest string)
 func (r *replyCommand) explainClosed(q *compose.Question, err error) error {
 	switch {
 	case errors.Is(err, compose.ErrEnded):
-		return fmt.Errorf("%w. To follow up with a new task: %s TEXT", err, r.prompt.Command("refine", q.Delegation))
+		return fmt.Errorf("%w. For its next step: %s", err, r.prompt.Command("describe", q.Delegation))
 	case errors.Is(err, compose.ErrChanged):
 		return fmt.Errorf("%w. To see the current question: %s", err, r.prompt.Command("reply", q.Delegation))
 	case errors.Is(err, compose.ErrNotAsked):

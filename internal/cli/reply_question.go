@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
@@ -39,6 +40,10 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 
 	if q.SendsBoolean {
 		lines = append(lines, "  note   --approve sends true, and --reject false. The agent may take any text as a yes")
+	}
+
+	if expiry := state.QuestionExpiry(q.Delegation); !expiry.IsZero() {
+		lines = append(lines, "  note   the question expires at "+screen.Time(expiry, time.Now()))
 	}
 
 	var names []string

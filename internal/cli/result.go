@@ -42,7 +42,7 @@ func isCompletedJob(d *v1alpha1.Delegation) bool {
 // hasUnverifiedResult reports whether a job has a main result, although it has failed because of spec.expect.
 func hasUnverifiedResult(d *v1alpha1.Delegation) bool {
 	main := d.Status.FindArtifact("")
-	return main != nil && !main.Truncated && record.Read(d).CanOverrule()
+	return main != nil && !main.Truncated && state.CanMarkFailureDone(d)
 }
 
 func hasPrintableResult(d *v1alpha1.Delegation) bool {

@@ -298,3 +298,13 @@ func QuestionOf(reply, job *v1alpha1.Delegation) *v1alpha1.Question {
 	}
 	return found
 }
+
+// QuestionDeadline returns when the wait for a reply to one of a job's questions times out. It returns the zero time if
+// the question is nil or has been answered, or if the job has no timeout.
+func QuestionDeadline(job *v1alpha1.Delegation, question *v1alpha1.Question) time.Time {
+	timeout := job.Spec.InputTimeout.Duration
+	if timeout <= 0 || question == nil || question.IsReplied() {
+		return time.Time{}
+	}
+	return question.Time.Add(timeout)
+}

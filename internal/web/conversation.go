@@ -23,11 +23,9 @@ type conversation struct {
 	Job *v1alpha1.Delegation
 	// Queue describes the job's position in the queue.
 	Queue string
-	// Actions apply to the Delegation in the URL.
-	Actions []jobAction
-	// DoneNeedsApprover is true if Actions has a retry, but lacks the safer alternative.
-	DoneNeedsApprover bool
-	Turns             []turn
+	// Offer applies to the Delegation in the URL.
+	Offer offer
+	Turns []turn
 	// Omitted counts the messages that don't fit on the page.
 	Omitted int
 	// Revisable is the name of the last completed job.
@@ -56,12 +54,11 @@ func (v *visit) showConversation(ctx context.Context) error {
 		First:     summaries[0],
 		Job:       jobOf(named, members),
 		Queue:     describeQueue(named, state.JobsAhead(all, time.Now())),
-		Actions:   v.permittedActions(ctx, named),
+		Offer:     v.offerActions(ctx, named, "conversation"),
 		Turns:     timeline(members, state.MapByName(listWaiting(all))),
 		Omitted:   omitted,
 		Revisable: lastCompletedJob(members),
 	}
-	page.DoneNeedsApprover = needsApproverForDone(named, page.Actions)
 	page.RevisionName = compose.RefinementName(page.Revisable, all)
 
 	// Load the latest results first, in case the page runs out of room.
@@ -156,7 +153,7 @@ func (v *visit) submitConversation(ctx context.Context) error {
 
 	var err error
 	if form.Has("action") {
-		err = v.submitAction(ctx, name)
+		err = v.submitAction(ctx, name, form)
 	} else {
 		name = form.Get("name")
 		err = v.createRevision(ctx, form)

@@ -77,13 +77,15 @@ func firstName(queues []queue, namespace string) string {
 
 // openQueues groups Delegations by what they need from the user.
 func openQueues(delegations []*v1alpha1.Delegation) []queue {
-	var questions, unknown, stalled []queueEntry
+	var questions, unknown, unverified, stalled []queueEntry
 	for _, d := range delegations {
 		entry := queueEntry{Delegation: d, Since: waitingSince(d), Text: summaryLine(d)}
 
 		switch {
 		case state.NeedsDecision(d):
 			unknown = append(unknown, entry)
+		case state.AwaitsVerification(d):
+			unverified = append(unverified, entry)
 		case state.NeedsCorrection(d):
 			stalled = append(stalled, entry)
 		default:
@@ -94,6 +96,7 @@ func openQueues(delegations []*v1alpha1.Delegation) []queue {
 	return []queue{
 		oldestFirst("Questions", questions),
 		oldestFirst("Outcome unknown", unknown),
+		oldestFirst("Failed, but may be done", unverified),
 		oldestFirst("Needs a correction", stalled),
 	}
 }
@@ -145,6 +148,10 @@ func repliedEntry(job, reply *v1alpha1.Delegation) queueEntry {
 }
 
 func waitingSince(d *v1alpha1.Delegation) metav1.Time {
+	if state.AwaitsVerification(d) {
+		return ptr.Deref(d.Status.CompletionTime, d.CreationTimestamp)
+	}
+
 	if state.NeedsCorrection(d) {
 		stalled := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionStalled)
 		return ptr.Deref(stalled, state.Ready(d)).LastTransitionTime

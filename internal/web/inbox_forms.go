@@ -18,7 +18,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-// submitInbox handles a reply or a decision. If it is refused, the user sees the current state and the reason.
+// submitInbox handles a reply, a decision or a jobAction. If it is refused, the user sees the current state and the
+// reason.
 func (v *visit) submitInbox(ctx context.Context) error {
 	name := v.Request.PathValue("name")
 	form := v.Request.PostForm
@@ -26,6 +27,8 @@ func (v *visit) submitInbox(ctx context.Context) error {
 	submit := v.submitReply
 	if form.Has("resourceVersion") {
 		submit = v.submitDecision
+	} else if form.Has("seen") {
+		submit = v.submitAction
 	}
 
 	if err := submit(ctx, name, form); err != nil {

@@ -21,7 +21,7 @@ import (
 // maxFormControls limits the fields and choices of an agent's form.
 const maxFormControls = 1000
 
-// item is an open question, an unknown outcome, a stalled job, or what became of one of them.
+// item is an open question, an unknown outcome, a failure to verify, a stalled job, or what became of one of them.
 type item struct {
 	*v1alpha1.Delegation
 	Since           metav1.Time
@@ -29,6 +29,13 @@ type item struct {
 	Results         []file
 	NeedsDecision   bool
 	NeedsCorrection bool
+	// AwaitsVerification is true if the job has failed although its work may be done. Only then is Offer set.
+	AwaitsVerification bool
+	Offer              offer
+	// Steps are those that describe suggests for a correction.
+	Steps []state.Step
+	// DependsOnDeclinedJob is true if the job waits for work that an approver has rejected.
+	DependsOnDeclinedJob bool
 	// Refusal explains why this user can't reply or decide.
 	Refusal string
 
@@ -50,10 +57,22 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 		return nil, err
 	}
 
-	it := &item{Delegation: d, NeedsDecision: state.NeedsDecision(d), NeedsCorrection: state.NeedsCorrection(d)}
-	if it.NeedsDecision {
+	it := &item{
+		Delegation:         d,
+		NeedsDecision:      state.NeedsDecision(d),
+		NeedsCorrection:    state.NeedsCorrection(d),
+		AwaitsVerification: state.AwaitsVerification(d),
+	}
+
+	switch {
+	case it.NeedsDecision:
 		it.Refusal = describeRefusal(v.dryRunDecision(ctx, d))
-	} else if !it.NeedsCorrection {
+	case it.AwaitsVerification:
+		it.Offer = v.offerActions(ctx, d, "inbox")
+	case it.NeedsCorrection:
+		it.Steps = []state.Step{state.OverruleStep(v.prompt, d, all), state.NextStep(v.prompt, d, all)}
+		it.DependsOnDeclinedJob = state.DependsOnDeclinedJob(d, all)
+	default:
 		q, err := compose.ReadQuestion(ctx, v.client, v.bucket, v.Namespace, name)
 		if err != nil {
 			return nil, err
@@ -140,6 +159,20 @@ func followsUp(d, earlier *v1alpha1.Delegation) bool {
 		return earlier.Status.ContextID == d.Status.ContextID
 	}
 	return slices.Contains(sentAttempt(d).References, earlier.Status.TaskID)
+}
+
+// Expiry returns when the open question times out, or nil if it doesn't.
+func (it *item) Expiry() *metav1.Time {
+	expiry := state.QuestionExpiry(it.Delegation)
+	if expiry.IsZero() {
+		return nil
+	}
+	return &metav1.Time{Time: expiry}
+}
+
+// HasNextStep reports whether the job has ended, and its timeline offers an action.
+func (it *item) HasNextStep() bool {
+	return record.IsFinished(it.Delegation) && len(availableActions(it.Delegation)) > 0
 }
 
 // PreviousReply returns the job's record of the last reply that the agent accepted, or nil.

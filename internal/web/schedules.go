@@ -15,6 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // recentRuns is the number of runs that are listed for each schedule.
@@ -96,9 +97,11 @@ func (r scheduleRow) Problem() string {
 func (r scheduleRow) lastRunFailed() bool {
 	at := slices.IndexFunc(r.Runs, record.IsFinished)
 	if at < 0 {
-		return r.Status.LastRunPhase.Retryable()
+		return r.Status.LastRunPhase.Retryable() && !r.Status.Internal.LastRunDeclined
 	}
-	return stageOf(r.Runs[at], false) == failed
+
+	run := r.Runs[at]
+	return stageOf(run, false) == failed || state.AwaitsVerification(run)
 }
 
 // NextRun returns when the next run is due, or "" if it may not start.

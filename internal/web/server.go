@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/lru"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
@@ -171,7 +172,7 @@ func protect(next http.HandlerFunc) http.Handler {
 }
 
 func (s *server) routes() http.Handler {
-	commandFuncs := template.FuncMap{"kubectl": s.prompt.Kubectl, "nextStep": s.nextStep}
+	commandFuncs := template.FuncMap{"kubectl": s.prompt.Kubectl}
 	templates := template.New("").Funcs(templateFuncs).Funcs(commandFuncs)
 	s.templates = template.Must(templates.ParseFS(assets, "templates/*.html"))
 	s.renders = semaphore.NewWeighted(maxRenders)
@@ -229,18 +230,22 @@ var templateFuncs = template.FuncMap{
 	"age":             age,
 	"agent":           screen.AgentName,
 	"author":          jobAuthor,
+	"calledTools":     screen.CalledTools,
 	"canResend":       compose.CanResend,
 	"caveat":          state.CompletionCaveat,
 	"confirmation":    screen.DescribeConfirmation,
 	"duration":        jobDuration,
 	"expectation":     screen.Expectation,
 	"explain":         explainPhase,
+	"hasRejection":    func(d *v1alpha1.Delegation) bool { return record.HasRejection(&d.Status) },
 	"hasStartedTask":  state.HasStartedTask,
 	"icon":            stateIcon,
 	"isFinished":      record.IsFinished,
 	"latest":          describeLatest,
 	"literal":         func(text string) template.HTML { return renderLiteral(text, nil) },
 	"lostResponse":    screen.DescribeLostResponse,
+	"mayBeDone":       state.MayBeDone,
+	"mayBePartlyDone": state.MayBePartlyDone,
 	"metadata":        screen.Metadata,
 	"needsCorrection": state.NeedsCorrection,
 	"queue":           describeQueue,

@@ -89,7 +89,7 @@ func stageOf(d *v1alpha1.Delegation, answered bool) int {
 	needsReply := state.IsAsking(d) && !d.Spec.Cancel && !answered
 
 	switch {
-	case needsReply, state.NeedsDecision(d), state.NeedsCorrection(d):
+	case needsReply, state.NeedsDecision(d), state.NeedsCorrection(d), state.AwaitsVerification(d):
 		return waiting
 	case label == string(v1alpha1.ReasonSuspended):
 		return suspended
@@ -97,7 +97,7 @@ func stageOf(d *v1alpha1.Delegation, answered bool) int {
 		return inProgress
 	case d.Status.Phase == v1alpha1.PhaseCompleted && !state.IsResultMissing(d):
 		return completed
-	case state.IsDeclined(d):
+	case record.IsDeclined(d):
 		return declined
 	case label == string(v1alpha1.PhaseCanceled):
 		return canceled

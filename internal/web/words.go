@@ -67,7 +67,7 @@ func stateName(d *v1alpha1.Delegation) string {
 	if state.HasStartedTask(d) {
 		return "Started a new task"
 	}
-	if state.IsDeclined(d) {
+	if record.IsDeclined(d) {
 		return spellReason(string(d.Status.Reason()))
 	}
 	return cmp.Or(stateNames[state.Label(d)], spellReason(state.Label(d)))
@@ -141,11 +141,6 @@ func mirrorsTask(d *v1alpha1.Delegation) bool {
 	default:
 		return false
 	}
-}
-
-// nextStep returns the step that describe suggests for a Delegation on its own. Its command names the namespace.
-func (s *server) nextStep(d *v1alpha1.Delegation) state.Step {
-	return state.NextStep(s.prompt, d, nil)
 }
 
 func summaryLine(d *v1alpha1.Delegation) string {

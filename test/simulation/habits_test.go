@@ -196,7 +196,7 @@ func (t team) runBatch() {
 	t.agent.submitBatch(t.namespace, count, s, options...)
 
 	time.Sleep(t.between(10*time.Second, time.Minute))
-	t.w.run("kubectl delegation retry -n %s -l batch=%s --failed", t.namespace, t.name)
+	t.w.run("kubectl delegation retry -n %s -l batch=%s --failed --yes", t.namespace, t.name)
 }
 
 func (t team) stopBatch() {

@@ -137,7 +137,7 @@ var (
 		phase:   v1alpha1.PhaseRejected,
 		summary: "question closed",
 		message: "question closed: the task {state}, and accepts no more messages. " +
-			"Create a Delegation with refines: [{name: {target}}] instead of continues",
+			"See Delegation {target} for the job's outcome",
 	}
 
 	OlderReply = Template{

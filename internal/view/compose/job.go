@@ -161,8 +161,10 @@ func (r Retry) explainMissingForce(d *v1alpha1.Delegation) error {
 	refusal := fmt.Errorf("%s %w (%s)", d.Name, ErrNeedsForce, d.Status.Reason())
 
 	switch {
-	case state.IsDeclined(d):
+	case record.IsDeclined(d):
 		return fmt.Errorf("%s isn't retried, because a reply has rejected it. To start it over anyway: %s", d.Name, force)
+	case record.ShowsNoWork(d):
+		return fmt.Errorf("%s isn't retried without --force. %s: %s", d.Name, state.NextStep(r.Prompt, d, nil).Advice, force)
 	case state.HasUsedMessageID(d):
 		return fmt.Errorf("%w. For the remedy, see %s", refusal, r.Prompt.Command("describe", d))
 	case state.HasLostTask(d):

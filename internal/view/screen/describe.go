@@ -175,6 +175,9 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	if state.ContinuesFromReceipt(d) {
 		add("note", "a deleted job sent this message. To run the work again, use a new messageId")
 	}
+	if expiry := state.QuestionExpiry(d); state.HasOpenQuestion(d) && !expiry.IsZero() {
+		add("note", "the question expires at "+Time(expiry, now))
+	}
 	if state.HasOpenQuestion(d) && d.Status.Delivery.Retry > 0 {
 		add("warning", state.RetryQuestionWarning)
 	}

@@ -46,6 +46,36 @@ func withFailedTask(d *v1alpha1.Delegation) {
 	d.Status.State = v1alpha1.TaskStateFailed
 }
 
+// beforeWork gives a job a task that has failed without a call of the expected tool pay.
+func beforeWork(d *v1alpha1.Delegation) {
+	withFailedTask(d)
+	expectingPay(d)
+	d.Status.Verdict.Outcome = v1alpha1.VerdictNoCall
+}
+
+// afterWork gives a job a task that has failed after a call of the expected tool pay.
+func afterWork(d *v1alpha1.Delegation) {
+	withFailedTask(d)
+	expectingPay(d)
+	d.Status.Tools = []v1alpha1.ToolStatus{{Name: "pay", InDoubt: 1}}
+	d.Status.Delivery.Internal.WaitsFor = v1alpha1.WaitsForForce
+}
+
+// withExpiredQuestion gives a job a task that has ended at its question, without a call.
+func withExpiredQuestion(d *v1alpha1.Delegation) {
+	withTask(d)
+	d.Status.State = v1alpha1.TaskStateInputRequired
+	d.Status.Verdict.Outcome = v1alpha1.VerdictNoCall
+}
+
+func expectingPay(d *v1alpha1.Delegation) {
+	d.Spec.Expect = &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: "pay"}}}
+}
+
+func safeToRepeat(d *v1alpha1.Delegation) {
+	d.Spec.OnUnknown = v1alpha1.UnknownResend
+}
+
 func withEarlierTask(d *v1alpha1.Delegation) {
 	d.Status.RetryHistory = []v1alpha1.RetryRecord{{TaskID: "t-0"}}
 }

@@ -26,11 +26,10 @@ type Step struct {
 //
 // It never reads a condition's message, because an agent can influence that.
 func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
-	cause := rootCause(d, all)
-	if cause != d && IsDeclined(cause) {
+	if DependsOnDeclinedJob(d, all) {
 		return Step{"A reply has rejected the work that this job depends on, so cancel this job", p.Command("cancel", d)}
 	}
-	d = cause
+	d = rootCause(d, all)
 
 	switch {
 	case isObsoleteReply(d, all):
@@ -56,7 +55,7 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	failed := record.IsFinished(d) && record.CanRetry(d)
 
 	switch {
-	case IsDeclined(d):
+	case record.IsDeclined(d):
 		return ""
 	case CanDownloadMissingResult(d):
 		return p.downloadCommand(d)
@@ -75,6 +74,12 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 	default:
 		return ""
 	}
+}
+
+// DependsOnDeclinedJob reports whether d is waiting for work that an approver has rejected.
+func DependsOnDeclinedJob(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) bool {
+	cause := rootCause(d, all)
+	return cause != d && record.IsDeclined(cause)
 }
 
 // rootCause follows the chain of Delegations that d is waiting for, and returns its last member.

@@ -43,10 +43,10 @@ func runSteps(p Prompt, run *v1alpha1.Delegation, all []*v1alpha1.Delegation) []
 	return []Step{OverruleStep(p, run, all), NextStep(p, run, all)}
 }
 
-// runToActOn returns the oldest run that needs the user or holds up the schedule, or nil.
+// runToActOn returns the oldest unfinished run that needs the user or holds up the schedule, or nil.
 func runToActOn(runs []*v1alpha1.Delegation, reason v1alpha1.Reason) *v1alpha1.Delegation {
 	for _, run := range slices.Backward(runs) {
-		if Urgency(run) == urgencyNeedsAttention {
+		if Urgency(run) == urgencyNeedsAttention && !record.IsFinished(run) {
 			return run
 		}
 	}

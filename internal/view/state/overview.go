@@ -87,9 +87,9 @@ func Urgency(d *v1alpha1.Delegation) int {
 	canceled := code == Unsuccessful && d.Status.Reason() == v1alpha1.ReasonCanceled
 
 	switch {
-	case code == Waiting, code == Unknown, NeedsCorrection(d):
+	case code == Waiting, code == Unknown, NeedsCorrection(d), AwaitsVerification(d):
 		return urgencyNeedsAttention
-	case code == Done, canceled, IsDeclined(d):
+	case code == Done, canceled, record.IsDeclined(d):
 		return urgencyDone
 	case code == Unsuccessful, code == ResultMissing:
 		return urgencyFailed

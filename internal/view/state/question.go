@@ -6,6 +6,7 @@ package state
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -26,6 +27,14 @@ func IsAsking(d *v1alpha1.Delegation) bool {
 // HasOpenQuestion reports whether the agent has a question that no reply has claimed.
 func HasOpenQuestion(d *v1alpha1.Delegation) bool {
 	return IsAsking(d) && !d.Spec.Cancel && Claim(d) == nil
+}
+
+// QuestionExpiry returns when a job's open question times out, or the zero time if it has none that does.
+func QuestionExpiry(job *v1alpha1.Delegation) time.Time {
+	if !IsAsking(job) {
+		return time.Time{}
+	}
+	return record.QuestionDeadline(job, job.Status.LatestQuestion())
 }
 
 // HasRepeatedQuestion reports whether a task still shows a question after accepting a reply to it.

@@ -4,7 +4,10 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // Finder returns a Delegation, or nil if it doesn't exist.
@@ -44,4 +47,22 @@ func dependencies(d *v1alpha1.Delegation) []string {
 		}
 	}
 	return append(names, Targets(d)...)
+}
+
+// NeedsMissingResult reports whether d is waiting for a result that the source doesn't have in full. The operator
+// rejects d if the source is marked as done.
+func NeedsMissingResult(d, source *v1alpha1.Delegation) bool {
+	if d.Namespace != source.Namespace || record.IsFinished(d) || MayBeAtAgent(d) {
+		return false
+	}
+
+	return slices.ContainsFunc(d.Spec.Message.Parts, func(part v1alpha1.Part) bool {
+		from := part.ValueFrom
+		if from == nil || from.ArtifactRef == nil || from.ArtifactRef.Delegation != source.Name {
+			return false
+		}
+
+		result := source.Status.FindArtifact(from.ArtifactRef.Name)
+		return result == nil || result.Truncated || result.Expired
+	})
 }

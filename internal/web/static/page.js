@@ -4,7 +4,7 @@ const connection = document.getElementById('connection');
 const changed = document.getElementById('changed');
 
 // A section marked data-hold has a form and the text that the form is about. Once the user touches the form, both stay.
-const heldSections = '[data-touched], [data-hold]:has(form :focus, > .action[open])';
+const heldSections = '[data-touched], [data-hold]:has(form :focus, .action[open])';
 const isHeld = (node) => node.matches?.(heldSections);
 // One question never replaces another: the reader could miss that an amount has changed.
 const isOtherQuestion = (old, fresh) =>

@@ -46,6 +46,34 @@ func unknownAfter(attempts int32) v1alpha1.DelegationStatus {
 	return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseUnknown, Attempts: attempts}
 }
 
+// failedTask returns the status of a job whose task has failed. Its retry needs no force.
+func failedTask(tools ...v1alpha1.ToolStatus) v1alpha1.DelegationStatus {
+	return v1alpha1.DelegationStatus{
+		Phase:      v1alpha1.PhaseFailed,
+		Conditions: notReady(v1alpha1.ReasonFailed),
+		TaskID:     "t-1",
+		State:      v1alpha1.TaskStateFailed,
+		Delivery:   v1alpha1.DeliveryStatus{State: v1alpha1.DeliveryAccepted},
+		Tools:      tools,
+	}
+}
+
+// pastDeadline returns the status of a job whose task didn't stop at its deadline. Its retry needs force.
+func pastDeadline() v1alpha1.DelegationStatus {
+	status := failedTask()
+	status.Conditions = notReady(v1alpha1.ReasonDeadlineExceeded)
+	status.State = v1alpha1.TaskStateWorking
+	return status
+}
+
+// expiredQuestion returns the status of a job whose question has expired before any call.
+func expiredQuestion() v1alpha1.DelegationStatus {
+	status := pastDeadline()
+	status.State = v1alpha1.TaskStateInputRequired
+	status.Verdict.Outcome = v1alpha1.VerdictNoCall
+	return status
+}
+
 func completedWith(artifacts ...v1alpha1.ArtifactStatus) v1alpha1.DelegationStatus {
 	return v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted, Results: v1alpha1.Results{Artifacts: artifacts}}
 }

@@ -109,3 +109,17 @@ func TestResolveNamesItsAuthorAlsoInADryRun(t *testing.T) {
 		requireOutput(t, s, "resolve x --abandon --wait=false -o yaml --dry-run="+dryRun, exitSuccess, "author: admin")
 	}
 }
+
+func TestDoneWarnsOfAJobThatNeedsAMissingResult(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	status := pastDeadline()
+	status.Artifacts = []v1alpha1.ArtifactStatus{textArtifact("draft.txt", "Paid")}
+	createWithStatus(t, s, s.Delegation("pay").Build(), status)
+	requireOutput(t, s, "create mail --agent finance --from-artifact pay", exitSuccess)
+	requireOutput(t, s, "create archive --agent finance --from-artifact pay/draft.txt", exitSuccess)
+
+	ran := expectOutput(t, s, "resolve pay --done --dry-run=client", exitSuccess, "mail needs a result that pay doesn't have")
+
+	expectCount(t, ran.Output, "needs a result", 1)
+}

@@ -200,8 +200,7 @@ func TestRetryOfATaskThatMayStillRunNeedsForce(t *testing.T) {
 	s.AwaitPhase("plain", v1alpha1.PhaseFailed)
 	s.Kubectl("patch", "dlg", "lost", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed"}}`)
 
-	expectOutput(t, s, "retry -l batch=7 --failed", exitError,
-		"part of its work", "plain retrying", "kubectl delegation retry lost --force")
+	expectOutput(t, s, "retry lost plain", exitError, "part of its work", "plain retrying", "kubectl delegation retry lost --force")
 	if request := s.Get("lost").Spec.RetryRequest; request != nil {
 		t.Fatalf("a retry is requested without --force: %+v", request)
 	}
@@ -211,6 +210,76 @@ func TestRetryOfATaskThatMayStillRunNeedsForce(t *testing.T) {
 		return d.Status.Delivery.Retry == 1 && d.Status.TaskID != ""
 	})
 	agent.RequireTasks("lost", "lost", "lost-retry-1")
+}
+
+func TestRetryWithASelectorHoldsBackJobsThatAreNotKnownToBeSafe(t *testing.T) {
+	t.Parallel()
+
+	// job-1 is safe, job-2 needs a confirmation, and job-3 also needs --force.
+	createFailures := func(t *testing.T) *harness.Space {
+		s := cluster.Space(t)
+		createBatch(t, s, inPhase(v1alpha1.PhaseUndelivered), failedTask(v1alpha1.ToolStatus{Name: "pay", InDoubt: 1}), pastDeadline())
+		return s
+	}
+	retried := func(s *harness.Space) string {
+		return s.Kubectl("get", "dlg", "-o", "jsonpath={.items[?(@.spec.retryRequest)].metadata.name}")
+	}
+
+	cases := map[string]struct {
+		flags       string
+		wantRetried string
+		wantCode    int
+	}{
+		"only the safe job is retried at once": {wantRetried: "job-1", wantCode: exitError},
+		"--force doesn't replace --yes":        {flags: "--force", wantRetried: "job-1", wantCode: exitError},
+		"--yes doesn't replace --force":        {flags: "--yes", wantRetried: "job-1 job-2", wantCode: exitError},
+		"both flags retry every job":           {flags: "--yes --force", wantRetried: "job-1 job-2 job-3", wantCode: exitSuccess},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := createFailures(t)
+
+			expectOutput(t, s, "retry --failed "+tc.flags, tc.wantCode, "job-2 Failed no pay", "job-3 DeadlineExceeded yes unknown")
+
+			assert.Equal(t, "retried jobs", retried(s), tc.wantRetried)
+		})
+	}
+
+	t.Run("a pipe can't confirm", func(t *testing.T) {
+		t.Parallel()
+		s := createFailures(t)
+
+		requireExitCode(t, s.Plugin("y\n", "retry", "--failed", "--force"), exitError)
+
+		assert.Equal(t, "retried jobs", retried(s), "job-1")
+	})
+
+	t.Run("a user at a terminal confirms", func(t *testing.T) {
+		t.Parallel()
+		s := createFailures(t)
+		tty := startTerminal(t, s, "kubectl delegation retry --failed")
+
+		tty.answer("[y/N]", "y")
+
+		assert.Contains(t, "terminal", tty.requireExit(exitError), "held back 1 job")
+		assert.Equal(t, "retried jobs", retried(s), "job-1 job-2")
+	})
+}
+
+func TestNothingSaysThatWorkMayBeDoneAfterAQuestionExpiredWithoutACall(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	createWithStatus(t, s, s.Delegation("x").Build(), expiredQuestion())
+
+	refused := expectOutput(t, s, "retry x", exitError, "retry x --force")
+	expectOutput(t, s, "retry --failed", exitError, "x DeadlineExceeded yes none")
+	ui := startWebUI(t, s)
+	ui.expect("conversation/x", "Retry this job")
+	ui.expectNot("conversation/x", "may have done", "may be done")
+	forced := expectOutput(t, s, "retry x --force", exitSuccess, "x retrying")
+
+	assert.Omits(t, "output", refused.Output+forced.Output, "may have", "--done")
 }
 
 func retryTwice(d *v1alpha1.Delegation) *v1alpha1.Delegation {
@@ -254,7 +323,7 @@ func startHeldRetry(t *testing.T, s *harness.Space) heldRetry {
 	proxy := httptest.NewServer(&httputil.ReverseProxy{Transport: transport, Rewrite: holdWrites})
 	t.Cleanup(proxy.Close)
 
-	process := s.StartPlugin("retry", "-l", "batch=7", "--failed", "--server", proxy.URL)
+	process := s.StartPlugin("retry", "-l", "batch=7", "--failed", "--yes", "--server", proxy.URL)
 	harness.AwaitClosed(t, held, "the first write of kubectl delegation retry")
 
 	return heldRetry{Process: process, release: func() { close(released) }}

@@ -71,13 +71,74 @@ func TestEditorIsToldWhoMayMarkAFailureAfterWorkAsDone(t *testing.T) {
 	s := newScene(t)
 	s.EnforceApproverPolicy()
 	s.grant("edda", editor, viewer)
-	s.createWithStatus(s.Delegation("pay"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork,
-		`"taskId":"t-1","state":"TASK_STATE_FAILED","delivery":{"state":"Accepted"},`)
+	s.createJobInDoubt("pay")
 
 	page := request(t, s.linkOf("edda")("conversation/pay"), "")
 
 	assert.Contains(t, page.url, page.body, "both an editor and an approver can mark this job as done", "Retry this job")
 	assert.Omits(t, page.url, page.body, "Mark this job as done")
+}
+
+func TestInboxListsAJobInDoubtUntilAUserDecides(t *testing.T) {
+	t.Parallel()
+	const queue = "Failed, but may be done"
+
+	for _, action := range []string{"action=done", "action=retry&force=on", "action=cancel"} {
+		t.Run(action, func(t *testing.T) {
+			t.Parallel()
+			s := newScene(t)
+			s.createJobInDoubt("pay")
+			link := s.linkOf("anna")
+			inbox := request(t, link("inbox"), "")
+			expectInOrder(t, inbox.body,
+				queue, "1 without a result", "Mark this job as done", "Retry this job", "ends the jobs that wait for its results")
+
+			response := request(t, link("inbox/pay"), action+"&seen="+url.QueryEscape(compose.FailureID(s.Get("pay"))))
+
+			expectResponse(t, response, http.StatusOK)
+			awaitPage(t, link("inbox"), "Nothing is waiting for you")
+		})
+	}
+}
+
+func TestStalePageDoesNotCancelAJobThatWasRetried(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.createJobInDoubt("pay")
+	page := s.linkOf("anna")("inbox/pay")
+	seen := "&seen=" + url.QueryEscape(compose.FailureID(s.Get("pay")))
+	request(t, page, "action=retry&force=on"+seen)
+
+	refused := request(t, page, "action=cancel"+seen)
+
+	expectResponse(t, refused, http.StatusConflict, "was retried since you opened the page")
+	assert.Equal(t, "spec.cancel", s.Get("pay").Spec.Cancel, false)
+}
+
+func TestPlainFailureOffersARetryBeforeDone(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.createWithStatus(s.Delegation("pay"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed,
+		`"taskId":"t-1","state":"TASK_STATE_FAILED","delivery":{"state":"Accepted"},`)
+
+	page := request(t, s.linkOf("anna")("conversation/pay"), "")
+
+	expectInOrder(t, page.body, "Retry this job", "Mark this job as done")
+}
+
+func TestInboxAdvisesCancelingAJobThatWaitsForRejectedWork(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.createWithStatus(s.Delegation("pay"), v1alpha1.PhaseFailed, v1alpha1.ReasonApprovalRejected, "")
+	mail := s.Delegation("mail").With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Refines = []v1alpha1.DelegationReference{{Name: "pay"}}
+	})
+	s.createWithStatus(mail, v1alpha1.PhasePending, v1alpha1.ReasonDependencyFailed, "")
+
+	page := request(t, s.linkOf("anna")("inbox/mail"), "")
+
+	assert.Contains(t, page.url, page.body, "so cancel this job")
+	assert.Omits(t, page.url, page.body, "Dependency failed", "Fix the cause")
 }
 
 func TestListShowsARejectionBeforeTheResult(t *testing.T) {

@@ -138,6 +138,16 @@ func (s scene) createLostJob(name string) {
 			`"delivery":{"state":"Accepted"},"completionTime":"2026-01-01T00:00:00Z"}}`)
 }
 
+// createJobInDoubt creates a job that has failed during a call of its expected tool. It needs a scene without a manager.
+func (s scene) createJobInDoubt(name string) {
+	job := s.Delegation(name).With(titled("Pay invoice 4711")).With(func(spec *v1alpha1.DelegationSpec) {
+		spec.Expect = &v1alpha1.Expectation{Tools: []v1alpha1.ExpectedTool{{Name: "pay"}}}
+	})
+	s.createWithStatus(job, v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork,
+		`"taskId":"t-1","state":"TASK_STATE_FAILED","tools":[{"name":"pay","inDoubt":1}],`+
+			`"delivery":{"state":"Accepted","internal":{"waitsFor":"Force"}},`)
+}
+
 // loseResponses makes Delegations whose outcome is unknown.
 func (s scene) loseResponses(names ...string) {
 	lossy := harness.StartAgent(s.t, "--dedup=false", fmt.Sprint("--lose-responses=", len(names)))

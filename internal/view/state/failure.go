@@ -1,0 +1,122 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"slices"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file tells what a failed job may have done, which determines whether the user retries it or checks it first.
+
+// MayBeDone reports whether a failed job's latest task may have done all of its work, or may still do it.
+func MayBeDone(job *v1alpha1.Delegation) bool {
+	return record.NeedsForce(job) && !record.ShowsNoWork(job)
+}
+
+// MayBePartlyDone reports whether a failed job has had a task whose side effects a retry would repeat.
+func MayBePartlyDone(job *v1alpha1.Delegation) bool {
+	if !record.CanRetry(job) {
+		return false
+	}
+
+	calledNothing := record.ShowsNoWork(job) && len(job.Status.Tools) == 0
+	return hasEarlierTask(job) || (job.Status.TaskID != "" && !calledNothing)
+}
+
+// hasEarlierTask also reads the journal, because a restore may have dropped status.retryHistory.
+func hasEarlierTask(job *v1alpha1.Delegation) bool {
+	hasTask := func(earlier v1alpha1.RetryRecord) bool { return earlier.TaskID != "" }
+	return slices.ContainsFunc(job.Status.RetryHistory, hasTask) || record.Read(job).Retry.EarlierTasks > 0
+}
+
+// CanMarkFailureDone reports whether the user can resolve a failed job as Done.
+func CanMarkFailureDone(d *v1alpha1.Delegation) bool {
+	return record.Read(d).CanOverrule()
+}
+
+// NeedsVerification reports whether a job has failed although its work may be done, so that the user has to check and
+// then either mark it as done or retry it by force. Done is offered first for such a job.
+func NeedsVerification(d *v1alpha1.Delegation) bool {
+	if !record.CanRetry(d) || record.IsDeclined(d) {
+		return false
+	}
+	return MayBeDone(d) && CanMarkFailureDone(d)
+}
+
+// AwaitsVerification reports whether a job that needs verification belongs in the inbox. It doesn't if a user has
+// already decided about it, or if it can be retried without a check.
+func AwaitsVerification(d *v1alpha1.Delegation) bool {
+	if !NeedsVerification(d) || isSafeToRepeat(d) {
+		return false
+	}
+	return d.Status.Reason() != v1alpha1.ReasonAbandoned && !hasPendingResolution(d)
+}
+
+// IsSafeToRetry reports whether a retry of a failed job is known to repeat no work that must happen only once.
+//
+// The listed tools can't show that for a job that expects none: its framework may report no calls, and
+// spec.output.store can hide them.
+func IsSafeToRetry(job *v1alpha1.Delegation) bool {
+	if isSafeToRepeat(job) {
+		return true
+	}
+	if record.NeedsForce(job) {
+		return false
+	}
+	return !MayBePartlyDone(job) || hasFailedBeforeExpectedTools(job)
+}
+
+func isSafeToRepeat(job *v1alpha1.Delegation) bool {
+	return job.Spec.OnUnknown == v1alpha1.UnknownResend
+}
+
+// hasFailedBeforeExpectedTools reports whether a job expects tools, and its latest task, if any, has called none of
+// them. That takes the operator's verdict, since spec.expect may have been added or changed after the failure.
+func hasFailedBeforeExpectedTools(job *v1alpha1.Delegation) bool {
+	if job.Spec.Expect == nil || len(job.Spec.Expect.Tools) == 0 {
+		return false
+	}
+	if job.Status.TaskID != "" && job.Status.Verdict.Outcome != v1alpha1.VerdictNoCall {
+		return false
+	}
+
+	wasCalled := func(expected v1alpha1.ExpectedTool) bool { return indexOfTool(job.Status.Tools, expected.Name) >= 0 }
+	return !slices.ContainsFunc(job.Spec.Expect.Tools, wasCalled)
+}
+
+func indexOfTool(tools []v1alpha1.ToolStatus, name string) int {
+	return slices.IndexFunc(tools, func(tool v1alpha1.ToolStatus) bool { return tool.Name == name })
+}
+
+// EarlierTools returns the calls of each tool, summed over the tasks before a job's latest one.
+func EarlierTools(job *v1alpha1.Delegation) []v1alpha1.ToolStatus {
+	var tools []v1alpha1.ToolStatus
+	for _, earlier := range job.Status.RetryHistory {
+		tools = addCalls(tools, earlier.Tools)
+	}
+	return tools
+}
+
+// AllTools returns the calls of each tool, summed over all of a job's tasks.
+func AllTools(job *v1alpha1.Delegation) []v1alpha1.ToolStatus {
+	return addCalls(EarlierTools(job), job.Status.Tools)
+}
+
+func addCalls(sums, tools []v1alpha1.ToolStatus) []v1alpha1.ToolStatus {
+	for _, tool := range tools {
+		i := indexOfTool(sums, tool.Name)
+		if i < 0 {
+			sums = append(sums, tool)
+			continue
+		}
+
+		sums[i].Succeeded += tool.Succeeded
+		sums[i].Failed += tool.Failed
+		sums[i].InDoubt += tool.InDoubt
+	}
+	return sums
+}
