@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	viewstate "github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // maxClockSkew is how far the manager's clock may lag behind the API server's.
@@ -90,6 +91,9 @@ func questionEvents(d *v1alpha1.Delegation) []event {
 		if open != nil && open.Number == q.Number {
 			e.title = "agent " + agent + " is waiting for a reply"
 			e.waiting = true
+		}
+		if expiry := viewstate.QuestionExpiry(d); e.waiting && !expiry.IsZero() {
+			e.title += " until " + expiry.UTC().Format(time.DateTime+" MST")
 		}
 		if e.waiting && d.Status.Delivery.Retry > 0 {
 			e.title += " (a retry: part of the work may have been done)"

@@ -188,3 +188,13 @@ func startWithOperator(t *testing.T) (*harness.Space, *inbox) {
 	s.Create(s.RemoteAgent(agent.URL).Build())
 	return s, webhook
 }
+
+func TestQuestionSaysWhenItExpires(t *testing.T) {
+	d := &v1alpha1.Delegation{Status: askingSince(time.Date(2026, 9, 30, 12, 0, 0, 0, time.UTC), "Pay?")}
+	d.Spec.InputTimeout.Duration = time.Hour
+
+	const want = "is waiting for a reply until 2026-09-30 13:00:00 UTC"
+	if got := questionEvents(d)[0].title; !strings.HasSuffix(got, want) {
+		t.Errorf("the title is %q, want it to end with %q", got, want)
+	}
+}

@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -116,11 +117,16 @@ func (n *notifier) deliver(ctx context.Context, m *notification, log *slog.Logge
 	_, duplicate := n.sent.Get(key)
 
 	if !m.sent && !duplicate {
-		if err := n.send(ctx, m); err != nil {
+		err := n.send(ctx, m)
+		switch {
+		case errors.Is(err, errEmpty):
+			log.Info("notification skipped", "cause", err)
+		case err != nil:
 			return err
+		default:
+			log.Info("notification sent")
 		}
 		n.sent.Add(key, nil)
-		log.Info("notification sent")
 	}
 	m.sent = true
 

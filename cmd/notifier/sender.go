@@ -96,6 +96,9 @@ func (s *sender) send(address string, variables map[string]any) error {
 		return err
 	}
 
+	filter := emptyFilter{service: engine.GetNotificationServices()[s.name], template: s.Template}
+	engine.AddNotificationService(s.name, filter)
+
 	// The engine has no timeout and takes no context, so a call that hangs keeps running until its connection closes.
 	done := make(chan error, 1)
 	go func() {
@@ -104,10 +107,10 @@ func (s *sender) send(address string, variables map[string]any) error {
 
 	select {
 	case err := <-done:
-		if err != nil {
-			return errors.New(requestPattern.ReplaceAllString(err.Error(), ""))
+		if err == nil || errors.Is(err, errEmpty) {
+			return err
 		}
-		return nil
+		return errors.New(requestPattern.ReplaceAllString(err.Error(), ""))
 	case <-time.After(sendTimeout):
 		return fmt.Errorf("no response within %s", sendTimeout)
 	}
