@@ -59,19 +59,21 @@ func TestGuides(t *testing.T) {
 				slots <- struct{}{}
 				defer func() { <-slots }()
 			}
-			t.Run(section.Title, func(t *testing.T) { scaffolding.run(openTerminal(t), section.Blocks) })
+			t.Run(section.Title, func(t *testing.T) { scaffolding.run(t, openTerminal(t), section.Blocks) })
 		})
 	}
 
 	t.Run(uninstallGuide, func(t *testing.T) {
 		term := openTerminal(t)
 		running.Wait() // this section removes the operator
-		scaffolds[uninstallGuide].run(term, harness.ReadGuide(t, uninstallGuide))
+		scaffolds[uninstallGuide].run(t, term, harness.ReadGuide(t, uninstallGuide))
 	})
 }
 
 // scaffold holds the shell commands that a section of a guide leaves out.
 type scaffold struct {
+	// prepare starts what setup needs in the test's own process, and returns the shell commands that announce it.
+	prepare func(*testing.T) string
 	// setup creates the situation that the section starts from.
 	setup string
 	// beforeLast runs before the section's last code block.
@@ -84,7 +86,10 @@ type scaffold struct {
 	mostlyIdle bool
 }
 
-func (s scaffold) run(term *harness.Terminal, blocks []harness.Block) {
+func (s scaffold) run(t *testing.T, term *harness.Terminal, blocks []harness.Block) {
+	if s.prepare != nil {
+		term.Script(s.prepare(t))
+	}
 	term.Script(s.setup)
 
 	for i, block := range blocks {
@@ -164,23 +169,19 @@ var scaffolds = map[string]scaffold{
 		verify: `prints 'held  *Suspended' exits 6 reconcile held --agent finance --wait`,
 	},
 	"Find failed jobs and retry them": {
-		setup: `kubectl create configmap export --from-literal bank.csv=broken
-			for i in {1..50}; do
-				if ((i % 10)); then bank=september; else bank=export; fi
-				echo "---
-apiVersion: a2a.delegation.dev/v1alpha1
-kind: Delegation
-metadata: {name: store-$i, labels: {batch: stores}}
-spec:
-  agentRef: {name: finance}
-  message:
-    parts:
-    - {filename: ledger.csv, valueFrom: {configMapKeyRef: {name: september, key: ledger.csv}}}
-    - {filename: bank.csv, valueFrom: {configMapKeyRef: {name: $bank, key: bank.csv}}}"
-			done | kubectl create -f -
-			prints '45 Completed, 5 Failed' exits 2 kubectl delegation watch -l batch=stores`,
-		beforeLast: `kubectl delete configmap export
-			kubectl create configmap export --from-file bank.csv`,
+		prepare: startPayer,
+		setup: `kubectl delegation agent add payer "$PAYER"
+			pay() {
+				kubectl delegation create "invoice-$1" --label batch=invoices --agent payer \
+					--message-id "invoice-$1" --expect-tool pay --text "Pay invoice $1" "${@:2}"
+			}
+			pay 1 --deadline 5s
+			pay 2 --deadline 5s
+			for i in {3..30}; do pay $i; done
+			prints '30 of 30 finished: 23 Completed' exits 2 kubectl delegation watch -l batch=invoices`,
+		firstExitCode: 1,
+		verify:        `diff <(sort -n "$PAYMENTS") <(seq 30)`,
+		mostlyIdle:    true,
 	},
 	"Start one job per event": {
 		verify: `prints unchanged kubectl delegation create --message-id event-4711 --agent finance --text 'Check invoice 4711'`,
