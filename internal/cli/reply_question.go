@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
@@ -43,6 +44,9 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 
 	if q.RejectOnly {
 		lines = append(lines, "  note   "+q.RejectOnlyNote())
+	}
+	if expiry := state.QuestionExpiry(q.Delegation); !expiry.IsZero() {
+		lines = append(lines, "  note   the question expires at "+screen.Time(expiry, time.Now()))
 	}
 
 	var names []string
