@@ -126,7 +126,7 @@ const (
 // scaffolds is keyed by section title.
 var scaffolds = map[string]scaffold{
 	"Exit codes": {
-		setup: `kubectl delegation create review --agent finance --text 'Review this' --expect-tool merge`,
+		setup: `reconcile review --agent finance --expect-tool merge`,
 		verify: `prints Failed kubectl get delegation review -o jsonpath='{.status.phase}'
 			exits 1 kubectl wait delegation/review --for=condition=Succeeded --timeout=0`,
 	},
