@@ -108,7 +108,7 @@ var mistakes = map[string][]string{
 
 	"reply asks other --approve":    {"nothing was sent", "one NAME"},
 	"reply asks working":            {"nothing was sent", "one NAME"},
-	"reply done a":                  {"refine done"},
+	"reply done a":                  {"describe done"},
 	"reply asks --wait":             {"nothing to send", "reply asks --digest " + harness.AnyDigest},
 	"reply asks a --author ben":     {"--author", "--dry-run=client"},
 	"reply asks --approve --reject": {"approve", "reject"},

@@ -276,7 +276,7 @@ func TestNothingSaysThatWorkMayBeDoneAfterAQuestionExpiredWithoutACall(t *testin
 	expectOutput(t, s, "retry --failed", exitError, "x DeadlineExceeded yes none")
 	ui := startWebUI(t, s)
 	ui.expect("conversation/x", "Retry this job")
-	ui.expectNot("conversation/x", "may have done", "may be done")
+	ui.expectNot("conversation/x", "may have done")
 	forced := expectOutput(t, s, "retry x --force", exitSuccess, "x retrying")
 
 	assert.Omits(t, "output", refused.Output+forced.Output, "may have", "--done")

@@ -49,7 +49,7 @@ func TestRetryFormRetriesOnlyTheFailureThatItShowed(t *testing.T) {
 	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "now fail=2").Build())
 	s.AwaitPhase("mine", v1alpha1.PhaseFailed)
 	page := s.linkOf("anna")("conversation/mine")
-	form := readActionForm(t, page)
+	form := readActionForm(t, page, "retry")
 
 	request(t, page, form)
 	expectResponse(t, request(t, page, form), http.StatusConflict, "was retried or replaced meanwhile")
@@ -73,7 +73,7 @@ func TestCancelIsOfferedToAnEditorUntilTheJobIsCanceled(t *testing.T) {
 	assert.Omits(t, approversPage.url, approversPage.body, offer)
 
 	page := s.linkOf("anna")("conversation/mine")
-	afterCancel := request(t, page, readActionForm(t, page))
+	afterCancel := request(t, page, readActionForm(t, page, "cancel"))
 
 	assert.Equal(t, "spec.cancel", s.Get("mine").Spec.Cancel, true)
 	assert.Omits(t, afterCancel.url, afterCancel.body, offer)
@@ -86,8 +86,8 @@ func TestRefusedActionChangesNothing(t *testing.T) {
 	s.Create(s.Delegation("mine").Build())
 	anna := s.linkOf("anna")
 	ben := s.linkOf("ben")
-	retry := readActionForm(t, anna("conversation/lost"))
-	cancel := readActionForm(t, anna("conversation/mine"))
+	retry := readActionForm(t, anna("conversation/lost"), "retry")
+	cancel := readActionForm(t, anna("conversation/mine"), "cancel")
 
 	expectResponse(t, request(t, anna("conversation/lost"), retry), http.StatusConflict, "confirm that the agent may do it twice")
 	expectResponse(t, request(t, ben("conversation/lost"), retry+"&force=on"), http.StatusForbidden, "you may not do this")
@@ -122,15 +122,16 @@ func TestOnlyThePageOfSchedulesNeedsTheRightToListThem(t *testing.T) {
 	}
 }
 
-// readActionForm returns what the form to cancel or to retry posts, without a confirmation.
-func readActionForm(t *testing.T, address string) string {
+// readActionForm returns what the form for an action posts, without a confirmation.
+func readActionForm(t *testing.T, address, action string) string {
 	t.Helper()
 
 	body := request(t, address, "").body
-	match := regexp.MustCompile(`name="action" value="(\w+)">\s*<input type="hidden" name="seen" value="([^"]+)"`).FindStringSubmatch(body)
+	form := regexp.MustCompile(`name="action" value="` + action + `">\s*<input type="hidden" name="seen" value="([^"]+)"`)
+	match := form.FindStringSubmatch(body)
 	if match == nil {
-		t.Fatalf("the web UI offers no action: %s", body)
+		t.Fatalf("the web UI doesn't offer to %s: %s", action, body)
 	}
 
-	return url.Values{"action": {match[1]}, "seen": {html.UnescapeString(match[2])}}.Encode()
+	return url.Values{"action": {action}, "seen": {html.UnescapeString(match[1])}}.Encode()
 }
