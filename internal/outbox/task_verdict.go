@@ -191,16 +191,16 @@ func (dec jobDecision) timesExpected(name string) int32 {
 // describeRepeatedTool names the first expected tool that the job's tasks have called more often than spec.expect lists
 // it. It returns "" if there is none.
 func (dec jobDecision) describeRepeatedTool(draft *statusDraft) string {
-	for _, expected := range dec.expectedTools() {
-		total := record.CountCalls(&draft.DelegationStatus, expected.Name)
-		if total.Calls() <= dec.timesExpected(expected.Name) {
+	for _, tool := range record.AllTools(&draft.DelegationStatus) {
+		expected := dec.timesExpected(tool.Name)
+		if expected == 0 || tool.Calls() <= expected {
 			continue
 		}
 
-		if total.Succeeded == total.Calls() {
-			return fmt.Sprintf("%s ran %d times", expected.Name, total.Calls())
+		if tool.Succeeded == tool.Calls() {
+			return fmt.Sprintf("%s ran %d times", tool.Name, tool.Calls())
 		}
-		return fmt.Sprintf("%s may have run %d times", expected.Name, total.Calls())
+		return fmt.Sprintf("%s may have run %d times", tool.Name, tool.Calls())
 	}
 	return ""
 }

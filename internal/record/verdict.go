@@ -28,20 +28,41 @@ func ShowsNoWork(d *v1alpha1.Delegation) bool {
 	return d.Status.Reason() == v1alpha1.ReasonDeadlineExceeded && d.Status.Verdict.Outcome == v1alpha1.VerdictNoCall
 }
 
-// CountCalls adds up the calls of a tool over all tasks of a job.
-func CountCalls(status *v1alpha1.DelegationStatus, name string) v1alpha1.ToolStatus {
-	tools := slices.Clone(status.Tools)
+// EarlierTools returns the calls of each tool, summed over the tasks before a job's latest one.
+func EarlierTools(status *v1alpha1.DelegationStatus) []v1alpha1.ToolStatus {
+	var tools []v1alpha1.ToolStatus
 	for _, earlier := range status.RetryHistory {
-		tools = append(tools, earlier.Tools...)
+		tools = addCalls(tools, earlier.Tools)
 	}
+	return tools
+}
 
-	total := v1alpha1.ToolStatus{Name: name}
-	for _, tool := range tools {
-		if tool.Name == name {
-			total.Succeeded += tool.Succeeded
-			total.Failed += tool.Failed
-			total.InDoubt += tool.InDoubt
+// AllTools returns the calls of each tool, summed over all of a job's tasks.
+func AllTools(status *v1alpha1.DelegationStatus) []v1alpha1.ToolStatus {
+	return addCalls(EarlierTools(status), status.Tools)
+}
+
+// FindTool returns the entry with the given name, or nil if there is none.
+func FindTool(tools []v1alpha1.ToolStatus, name string) *v1alpha1.ToolStatus {
+	for i := range tools {
+		if tools[i].Name == name {
+			return &tools[i]
 		}
 	}
-	return total
+	return nil
+}
+
+func addCalls(sums, tools []v1alpha1.ToolStatus) []v1alpha1.ToolStatus {
+	for _, tool := range tools {
+		sum := FindTool(sums, tool.Name)
+		if sum == nil {
+			sums = append(sums, tool)
+			continue
+		}
+
+		sum.Succeeded += tool.Succeeded
+		sum.Failed += tool.Failed
+		sum.InDoubt += tool.InDoubt
+	}
+	return sums
 }

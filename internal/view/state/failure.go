@@ -84,39 +84,8 @@ func hasFailedBeforeExpectedTools(job *v1alpha1.Delegation) bool {
 		return false
 	}
 
-	wasCalled := func(expected v1alpha1.ExpectedTool) bool { return indexOfTool(job.Status.Tools, expected.Name) >= 0 }
+	wasCalled := func(expected v1alpha1.ExpectedTool) bool {
+		return record.FindTool(job.Status.Tools, expected.Name) != nil
+	}
 	return !slices.ContainsFunc(job.Spec.Expect.Tools, wasCalled)
-}
-
-func indexOfTool(tools []v1alpha1.ToolStatus, name string) int {
-	return slices.IndexFunc(tools, func(tool v1alpha1.ToolStatus) bool { return tool.Name == name })
-}
-
-// EarlierTools returns the calls of each tool, summed over the tasks before a job's latest one.
-func EarlierTools(job *v1alpha1.Delegation) []v1alpha1.ToolStatus {
-	var tools []v1alpha1.ToolStatus
-	for _, earlier := range job.Status.RetryHistory {
-		tools = addCalls(tools, earlier.Tools)
-	}
-	return tools
-}
-
-// AllTools returns the calls of each tool, summed over all of a job's tasks.
-func AllTools(job *v1alpha1.Delegation) []v1alpha1.ToolStatus {
-	return addCalls(EarlierTools(job), job.Status.Tools)
-}
-
-func addCalls(sums, tools []v1alpha1.ToolStatus) []v1alpha1.ToolStatus {
-	for _, tool := range tools {
-		i := indexOfTool(sums, tool.Name)
-		if i < 0 {
-			sums = append(sums, tool)
-			continue
-		}
-
-		sums[i].Succeeded += tool.Succeeded
-		sums[i].Failed += tool.Failed
-		sums[i].InDoubt += tool.InDoubt
-	}
-	return sums
 }
