@@ -132,7 +132,7 @@ func (c toolCall) advance(next toolCall) toolCall {
 	return next
 }
 
-// toolReports returns the framework's reports about the job's task: those in the history, and then those in the results.
+// toolReports returns the framework's reports about the job's task: those in the history, then those in the results.
 func (r Response) toolReports() []wire.ToolReport {
 	reports := r.reportsInHistory()
 

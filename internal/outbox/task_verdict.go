@@ -15,7 +15,7 @@ import (
 )
 
 // This file weighs the evidence of a job's work once its task has ended. The response is gone after the reconcile, so
-// later decisions read the conclusion from status.verdict. After a restore without the status, the task is judged again.
+// later decisions read the conclusion from status.verdict. After a restore without the status, it is reached again.
 //
 //	the task              the evidence                                    the verdict
 //	completes             meets spec.expect                               ExpectationMet

@@ -107,7 +107,8 @@ func (t *task) hasToolError() bool {
 // hasRunToolAt reports whether the tool "pay" has run for a task, even if it has declined to pay.
 func (t *task) hasRunToolAt(at time.Time) bool {
 	state := t.stepAt(at).state
-	return t.hasCalledToolIn(state) && !(t.isRejectedByFramework() && t.hasToolReturnedIn(state))
+	wasPrevented := t.isRejectedByFramework() && t.hasToolReturnedIn(state)
+	return t.hasCalledToolIn(state) && !wasPrevented
 }
 
 // payment returns what the tool "pay" has returned to a task.

@@ -73,8 +73,8 @@ func outputText(parts []wire.ArtifactPart) string {
 	return joinTextParts(slices.DeleteFunc(slices.Clone(parts), isStep), "")
 }
 
-// isADKCallFragment reports whether a tool's call is incomplete. If its model streams, ADK 2.17 reports the fragments of
-// a call, and then the whole call.
+// isADKCallFragment reports whether a tool's call is incomplete. If its model streams, ADK 2.17 reports the fragments
+// of a call, and then the whole call.
 func isADKCallFragment(call Object) bool {
 	return call.Has("willContinue")
 }
