@@ -64,7 +64,13 @@ func (dec jobDecision) judgeFailure(draft *statusDraft, evidence *Evidence) v1al
 	// Most agents report no tools, so a failure is judged only if the job names some.
 	isGuardedFailure := draft.hasFailed() && dec.expectsTools()
 
+	// A later job may expect other tools than the deleted one that has sent the message, or none.
+	inheritsWork := dec.record.Predecessor().Reason == v1alpha1.ReasonFailedAfterWork && draft.hasFailed()
+
 	switch {
+	case inheritsWork:
+		verdict.Outcome = v1alpha1.VerdictFailedAfterWork
+		verdict.Message = cmp.Or(dec.calledExpectedTool(draft), "an expected tool") + " may have run"
 	case (isGuardedFailure || dec.hasQuestionTimedOut()) && dec.provesNoCall(draft, evidence):
 		verdict.Outcome = v1alpha1.VerdictNoCall
 	case isGuardedFailure:

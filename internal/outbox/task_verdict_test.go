@@ -95,7 +95,7 @@ func TestATaskThatFails(t *testing.T) {
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailedAfterWork,
-			check:      hasSummary("failed after work: pay may have run"),
+			check:      hasSummary("failed, and pay may have run"),
 		},
 		"after a rejection mentions it, and doesn't take a name for a success": {
 			given: func(w *world) {
@@ -224,6 +224,21 @@ func TestAJobThatHasFailedAfterItsWork(t *testing.T) {
 
 		w.Expect(testCase{wantPhase: v1alpha1.PhaseCompleted, wantReason: v1alpha1.ReasonCompleted})
 	})
+}
+
+func TestAFailureAfterWorkOutlastsItsJobAndItsExpectation(t *testing.T) {
+	deleted := newWorld(t)
+	deleted.FailAfterPayment()
+	deleted.Settle()
+
+	w := reapplyAfterDeletion(deleted)
+	w.Delegation.Spec.Expect = nil
+	w.AllowRetries(2)
+	resumeFromReceipt(w)
+	w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory(paid(1)...))
+	w.Settle()
+
+	assert.Same(t, "the reason", w.Delegation.Status.Reason(), v1alpha1.ReasonFailedAfterWork)
 }
 
 func TestAnExpiredQuestionShowsNoWorkOnlyOnProof(t *testing.T) {

@@ -35,7 +35,7 @@ func toolScenarios() map[string]func(*world) {
 			a := payingAt(traits{})(w, s)
 
 			w.expectPhaseAfter(5*time.Minute, "pay", v1alpha1.PhaseFailed)
-			w.expectSummary("pay", "failed after work: pay may have run")
+			w.expectSummary("pay", "failed, and pay may have run")
 			w.expectTools("pay", want, inventedOnce)
 			a.expectTasks("pay", failed)
 		}

@@ -33,6 +33,10 @@ func hasEarlierTask(job *v1alpha1.Delegation) bool {
 	return slices.ContainsFunc(job.Status.RetryHistory, hasTask) || record.Read(job).Retry.EarlierTasks > 0
 }
 
+func hasCallInDoubt(job *v1alpha1.Delegation) bool {
+	return slices.ContainsFunc(job.Status.Tools, func(tool v1alpha1.ToolStatus) bool { return tool.InDoubt > 0 })
+}
+
 // CanMarkFailureDone reports whether the user can resolve a failed job as Done.
 func CanMarkFailureDone(d *v1alpha1.Delegation) bool {
 	return record.Read(d).CanOverrule()

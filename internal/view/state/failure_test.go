@@ -114,6 +114,13 @@ func TestAdviceForARetrySaysWhatMayHaveRun(t *testing.T) {
 			wantAdvice:  "may still be running",
 			wantCommand: "kubectl delegation retry x --force",
 		},
+		"a call without a result may still do the work": {
+			job: newJob("Failed", "FailedAfterWork", afterWork, func(d *v1alpha1.Delegation) {
+				d.Status.Tools = []v1alpha1.ToolStatus{{Name: "pay", InDoubt: 1}}
+			}),
+			wantAdvice:  "can still take effect",
+			wantCommand: "kubectl delegation retry x --force",
+		},
 		"a failure before the expected tool needs no check": {
 			job:         newJob("Failed", "Failed", beforeWork),
 			wantAdvice:  "No expected tool was called",
