@@ -67,10 +67,10 @@ def _move_open_call_to_end(events: list[Event]) -> None:
 class AppExecutor(A2aAgentExecutor):
     """Serves a resumable app with a single agent. Each file that a tool saves becomes an artifact of the task.
 
-    `files` must survive a restart, because a resumed task sends its files again.
+    `files` is needed only for such tools. It must survive a restart, because a resumed task sends its files again.
     """
 
-    def __init__(self, app: App, sessions: ResumableSessionService, files: BaseArtifactService) -> None:
+    def __init__(self, app: App, sessions: ResumableSessionService, files: BaseArtifactService | None = None) -> None:
         runner = _ResumingRunner(app=app, session_service=sessions, artifact_service=files)
         config = A2aAgentExecutorConfig(
             request_converter=_tagged_request,

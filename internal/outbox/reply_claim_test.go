@@ -172,7 +172,7 @@ func TestAReplyNeedsAMatchingJobThatAsks(t *testing.T) {
 			wantWrites:       new(1),
 			wantPhase:        v1alpha1.PhaseRejected,
 			wantReason:       v1alpha1.ReasonQuestionClosed,
-			wantMessage:      []string{"accepts no more messages", "refines"},
+			wantMessage:      []string{"accepts no more messages", "outcome"},
 			wantNotInMessage: []string{"kubectl"},
 		},
 		"is rejected if it continues a reply, and names that reply's job": {

@@ -149,7 +149,7 @@ func TestAReplyThatTheAgentRefuses(t *testing.T) {
 			wantWrites:  new(1),
 			wantPhase:   v1alpha1.PhaseRejected,
 			wantReason:  v1alpha1.ReasonQuestionClosed,
-			wantMessage: []string{"accepts no more messages", "refines"},
+			wantMessage: []string{"accepts no more messages", "outcome"},
 		},
 		"waits for the next attempt if the task is working": {
 			given: func(w *world) {
