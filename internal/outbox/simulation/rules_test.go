@@ -185,7 +185,7 @@ var removedRules = []struct {
 			Function:  "calledExpectedTool",
 			Statement: `if len(draft.Tools) > 0 && draft.Tools[0].InDoubt > 0 { return "" }`,
 		},
-		firstSeed:  347,
+		firstSeed:  932,
 		wantBroken: promiseWorkOnce,
 	},
 	{
