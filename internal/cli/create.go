@@ -42,8 +42,8 @@ the work from being repeated after the job is deleted.
 Without --expect-text, --expect-data or --expect-tool, a job completes on the agent's word. With them, it fails if
 that evidence is missing. A JSON pattern needs only the members that matter.
 
-A failed or lost task may have done part of its work, which a retry repeats. --retries covers a failed task, and
-together with --on-unknown Resend also a task that the agent has lost.
+A failed or lost task may have done part of its work, which a retry repeats. --retries covers a failed task.
+With --safe-to-repeat, it also covers a lost task and one that has called an expected tool.
 
 --from-schedule starts an extra run of a schedule. With --at, it backfills a run that the schedule has missed.
 
@@ -105,8 +105,8 @@ func (p *plugin) create() *cobra.Command {
 	f.Func("not-after", "start no work after `TIME`: RFC 3339, or a duration from now, such as 7d", d.setNotAfter)
 	bindChoice(c, (*string)(&d.Spec.Output.Store), "store", "",
 		"where to keep the results; Bucket keeps them out of the cluster", "ConfigMap", "Bucket", "None")
-	bindChoice(c, (*string)(&d.Spec.OnUnknown), "on-unknown", "",
-		"what to do if a message is in doubt; Resend may repeat work", "Escalate", "Resend")
+	f.BoolVar(&d.Spec.SafeToRepeat, "safe-to-repeat", false,
+		"let the operator resend or retry the job even if its work may be done")
 	d.bind(c)
 	d.bindLimits(c)
 	d.bindExpectation(c)

@@ -284,13 +284,13 @@ func TestDeadlinesLimitAttempts(t *testing.T) {
 			wantAttempt: 2,
 			wantMessage: []string{"resending the message"},
 		},
-		"sends nothing for onUnknown Resend after the deliveryDeadline": {
+		"sends nothing for safeToRepeat after the deliveryDeadline": {
 			given: func(w *world) {
 				w.SetLookup(v1alpha1.LookupNone)
 				w.SetDeliveryDeadline(time.Hour)
 				w.RecordAttempt(1, wire.Ambiguous)
 				w.SetClock(time.Hour)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 			},
 			wantPhase:  v1alpha1.PhaseUnknown,
 			wantReason: v1alpha1.ReasonOutcomeUnknown,

@@ -3,30 +3,28 @@
 
 package outbox
 
-import "github.com/delegation-dev/delegation-operator/api/v1alpha1"
+// This file determines whether spec.safeToRepeat allows another attempt, at the risk of duplicate work.
 
-// This file determines whether spec.onUnknown allows another attempt, at the risk of duplicate work.
-
-// maxResends is how often onUnknown: Resend repeats a message. Each resend may start another task.
+// maxResends is how often safeToRepeat repeats a message. Each resend may start another task.
 const maxResends = 5
 
 // willResendUnknown reports whether an inconclusive recovery ends with another attempt, and not as Unknown.
 func (dec *decision) willResendUnknown() bool {
-	return dec.isStillWanted() && dec.resendsUnknown() && dec.hasResendsLeft()
+	return dec.isStillWanted() && dec.mayRepeatWork() && dec.hasResendsLeft()
 }
 
-// resendsUnknown reports whether onUnknown: Resend applies. It doesn't apply to an attempt that was restored from a
+// mayRepeatWork reports whether safeToRepeat applies. It doesn't apply to an attempt that was restored from a
 // backup, which most likely arrived after the backup was taken. Nor does it apply to a message whose task was once
 // found, which certainly arrived.
-func (dec *decision) resendsUnknown() bool {
-	return dec.spec.OnUnknown == v1alpha1.UnknownResend && !dec.record.IsFromBackup() && dec.record.FoundAt == ""
+func (dec *decision) mayRepeatWork() bool {
+	return dec.spec.SafeToRepeat && !dec.record.IsFromBackup() && dec.record.FoundAt == ""
 }
 
-// hasResendsLeft reports whether onUnknown: Resend may repeat the message once more. An unresolved messageId has to be
-// replaced, which only a job can do. Those resends are counted across all of the job's retries.
+// hasResendsLeft reports whether safeToRepeat may repeat the message once more. An unresolved messageId has to be
+// replaced, and those resends are counted across all of the job's retries.
 func (dec *decision) hasResendsLeft() bool {
 	if dec.record.IsIDUnresolved() {
-		return !dec.record.IsReply() && dec.retry.Resends < maxResends
+		return dec.retry.Resends < maxResends
 	}
 	return dec.record.AttemptsInRetry() <= maxResends
 }

@@ -52,7 +52,7 @@ func (dec *decision) errorResponseTime() time.Time {
 
 // maySendAgainAutomatically reports whether recovery can lead to another attempt without the user.
 func (dec *decision) maySendAgainAutomatically() bool {
-	return dec.Agent.Deduplicates || dec.Agent.Lookup == v1alpha1.LookupAuthoritative || dec.resendsUnknown()
+	return dec.Agent.Deduplicates || dec.Agent.Lookup == v1alpha1.LookupAuthoritative || dec.mayRepeatWork()
 }
 
 // recoveryEndWithoutLookup returns when to end a recovery that has no way to find the task.

@@ -109,15 +109,15 @@ func TestRecoveryWaitsForTheDeadlineOfTheAttempt(t *testing.T) {
 			w.SetClock(afterErrorDelay)
 			w.FindNothing()
 		},
-		"after a quick error if onUnknown is Resend": func(w *world) {
-			w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+		"after a quick error if safeToRepeat": func(w *world) {
+			w.Delegation.Spec.SafeToRepeat = true
 			returnErrorAfter(w, quickErrorTime)
 			w.SetClock(afterErrorDelay)
 			w.FindNothing()
 		},
-		"after a quick error without lookups if onUnknown is Resend": func(w *world) {
+		"after a quick error without lookups if safeToRepeat": func(w *world) {
 			w.SetLookup(v1alpha1.LookupNone)
-			w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+			w.Delegation.Spec.SafeToRepeat = true
 			returnErrorAfter(w, quickErrorTime)
 			w.SetClock(afterErrorDelay)
 		},

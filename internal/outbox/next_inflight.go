@@ -122,7 +122,7 @@ func (dec jobDecision) planStopWithTask(found *CallResult) Step {
 }
 
 // planStopWithoutTask reports that the task to stop can't be found, and asks for a user after cancelBlockedAfter. The
-// send stays open: hanging up wouldn't stop the work, and onUnknown: Resend would then repeat it.
+// send stays open: hanging up wouldn't stop the work, and safeToRepeat would then repeat it.
 func (dec jobDecision) planStopWithoutTask(template text.Template, ifUnchanged Step) Step {
 	endsSoon := dec.Delegation.DeletionTimestamp != nil || dec.hasPassed(dec.sendEnd())
 	if !endsSoon && dec.hasPassed(dec.attempt.Started.Add(cancelBlockedAfter)) {

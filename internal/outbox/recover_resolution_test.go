@@ -150,22 +150,22 @@ func TestTheResendResolution(t *testing.T) {
 	})
 }
 
-func TestTheOnUnknownResendPolicy(t *testing.T) {
+func TestAJobThatIsSafeToRepeat(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"is announced while the attempt is in doubt": {
 			given: func(w *world) {
 				w.SetLookup(v1alpha1.LookupNone)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 				w.RecordAttempt(1, wire.Ambiguous)
 			},
 			wantPhase:   v1alpha1.PhaseSending,
 			wantReason:  v1alpha1.ReasonRecovering,
-			wantMessage: []string{"the message will be sent again", "spec.onUnknown"},
+			wantMessage: []string{"the message will be sent again", "spec.safeToRepeat"},
 		},
 		"waits for a backoff": {
 			given: func(w *world) {
 				w.RecordAttempt(1, wire.Ambiguous)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 				w.SetClock(3 * time.Second)
 				w.Respond(wire.ListTasks, wire.Absent)
 			},
@@ -176,7 +176,7 @@ func TestTheOnUnknownResendPolicy(t *testing.T) {
 		"sends the message again without a resolution": {
 			given: func(w *world) {
 				w.RecordAttempt(1, wire.Ambiguous)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 				w.SetClock(time.Hour)
 				w.Respond(wire.ListTasks, wire.Absent)
 			},
@@ -190,7 +190,7 @@ func TestTheOnUnknownResendPolicy(t *testing.T) {
 			given: func(w *world) {
 				w.SetLookup(v1alpha1.LookupNone)
 				w.RecordAttempt(6, wire.Ambiguous)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 				w.SetClock(time.Hour)
 			},
 			wantWrites: new(1),

@@ -345,14 +345,6 @@ func TestReplyInDoubtIsUnknownIfItsBodyCannotBeBuiltAgain(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseUnknown,
 			wantReason: v1alpha1.ReasonOutcomeUnknown,
 		},
-		"it isn't resent": {
-			given: func(w *world) {
-				loseQuestion(w)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
-			},
-			wantPhase:  v1alpha1.PhaseUnknown,
-			wantReason: v1alpha1.ReasonOutcomeUnknown,
-		},
 	})
 }
 

@@ -175,10 +175,10 @@ func TestRestoreWithoutTheStatus(t *testing.T) {
 			},
 			wantCall: wire.GetTask,
 		},
-		"onUnknown Resend doesn't apply to an attempt from before the restore": {
+		"safeToRepeat doesn't apply to an attempt from before the restore": {
 			given: func(w *world) {
 				loseResponse(w)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 				w.RestoreWithoutStatus()
 			},
 			wantPhase:  v1alpha1.PhaseUnknown,
@@ -306,7 +306,7 @@ func TestRecoveryAfterARestore(t *testing.T) {
 	restoreFoundTask := func(w *world) {
 		w.Delegation.CreationTimestamp = metav1.Time{Time: start}
 		w.Delegation.Finalizers = []string{v1alpha1.DeliveryFinalizer}
-		w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+		w.Delegation.Spec.SafeToRepeat = true
 		w.Agent.ChoosesContextIDs = true
 		w.SetJournal(record.Journal{FoundAt: "endpoint-1"})
 		w.SetClock(time.Hour)
@@ -364,7 +364,7 @@ func TestRecoveryAfterARestore(t *testing.T) {
 				}
 			},
 		},
-		"onUnknown Resend doesn't apply to a task that was found before a restore": {
+		"safeToRepeat doesn't apply to a task that was found before a restore": {
 			given: func(w *world) {
 				restoreFoundTask(w)
 				w.Respond(wire.ListTasks, wire.Absent)

@@ -126,7 +126,7 @@ func (f forgery) apply(w *world) {
 		w.Delegation.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAdopt, TaskID: victimTaskID, Attempt: 1}
 	}
 	if f.resend {
-		w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+		w.Delegation.Spec.SafeToRepeat = true
 	}
 }
 

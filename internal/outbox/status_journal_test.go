@@ -174,11 +174,11 @@ func TestUnknownEncodingIsNeverSent(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseSending,
 			wantReason: v1alpha1.ReasonJournalInvalid,
 		},
-		"onUnknown Resend waits": {
+		"safeToRepeat waits": {
 			given: func(w *world) {
 				downgradeAfterAttempt(w, wire.Ambiguous)
 				w.Respond(wire.ListTasks, wire.Absent)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 			},
 			wantWrites: new(1),
 			wantPhase:  v1alpha1.PhaseSending,
@@ -291,7 +291,7 @@ func TestRecoveryFollowsTheJournal(t *testing.T) {
 			given: func(w *world) {
 				w.SetLookup(v1alpha1.LookupNone)
 				stayInDoubtUntil(w, timeout)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 				w.MoveAgent("endpoint-2")
 				w.Ping()
 			},

@@ -259,12 +259,12 @@ func TestNothingIsSentAfterACancelOrDeletion(t *testing.T) {
 			},
 			wantCall: wire.ListTasks,
 		},
-		"sends no replay for onUnknown Resend": {
+		"sends no replay for safeToRepeat": {
 			given: func(w *world) {
 				w.SetLookup(v1alpha1.LookupNone)
 				w.RecordAttempt(1, wire.Ambiguous)
 				w.SetClock(time.Minute)
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 				w.Cancel()
 			},
 			wantPhase:  v1alpha1.PhaseUnknown,

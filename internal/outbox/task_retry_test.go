@@ -198,12 +198,12 @@ func TestOutageDoesNotCountTowardTheLossOfATask(t *testing.T) {
 
 func TestLostTaskIsNotRetried(t *testing.T) {
 	tests := map[string]func(w *world){
-		"without spec.retry":        func(w *world) { w.Delegation.Spec.Retry = nil },
-		"without onUnknown: Resend": func(w *world) { w.Delegation.Spec.OnUnknown = v1alpha1.UnknownEscalate },
-		"beyond the limit":          func(w *world) { w.AllowRetries(0) },
-		"after notAfter":            func(w *world) { w.SetNotAfter(time.Second) },
-		"after a restore":           func(w *world) { w.Delegation.UID = "uid-restored" },
-		"without the journal":       (*world).RemoveJournal,
+		"without spec.retry":   func(w *world) { w.Delegation.Spec.Retry = nil },
+		"without safeToRepeat": func(w *world) { w.Delegation.Spec.SafeToRepeat = false },
+		"beyond the limit":     func(w *world) { w.AllowRetries(0) },
+		"after notAfter":       func(w *world) { w.SetNotAfter(time.Second) },
+		"after a restore":      func(w *world) { w.Delegation.UID = "uid-restored" },
+		"without the journal":  (*world).RemoveJournal,
 		"after a cancellation": func(w *world) {
 			w.Cancel()
 			w.Delegation.Status.Delivery.Cancellation = v1alpha1.CancellationRefused
@@ -715,12 +715,12 @@ func beginsRetry(want record.Retry) func(*testing.T, observed) {
 	}
 }
 
-// runJobThatMayRunTwice starts the task of a job with spec.retry and onUnknown: Resend.
+// runJobThatMayRunTwice starts the task of a job with spec.retry and safeToRepeat.
 func runJobThatMayRunTwice(w *world) {
 	w.t.Helper()
 
 	w.AllowRetries(2)
-	w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+	w.Delegation.Spec.SafeToRepeat = true
 	w.RunTask(defaultTaskID, v1alpha1.TaskStateWorking)
 }
 

@@ -164,7 +164,7 @@ func TestATaskThatFails(t *testing.T) {
 		},
 		"after its work is retried if the job may run twice": {
 			given: func(w *world) {
-				w.Delegation.Spec.OnUnknown = v1alpha1.UnknownResend
+				w.Delegation.Spec.SafeToRepeat = true
 				w.FailAfterPayment()
 			},
 			wantPhase:  v1alpha1.PhasePending,

@@ -85,7 +85,7 @@ var breakerScenarios = map[string]func(*world){
 		a := w.setUp(traits{holdsResponse: true, lookup: v1alpha1.LookupNone, limits: limitTo(3)})
 		a.refuseMessages(http.StatusInternalServerError, time.Minute)
 
-		a.submitBatch(books, 5, script{Name: "pay", Work: time.Minute}, resendingIfUnknown)
+		a.submitBatch(books, 5, script{Name: "pay", Work: time.Minute}, safeToRepeat)
 
 		// The oracle checks that all five jobs end, and that none stays queued while the agent is below its task limit.
 	},

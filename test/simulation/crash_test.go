@@ -13,7 +13,7 @@ import (
 var crashScenarios = map[string]func(*world){
 	"lost task is retried without a user": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
-		a.submit(books, script{Name: "pay", Work: 20 * time.Second}, withRetries(1), resendingIfUnknown)
+		a.submit(books, script{Name: "pay", Work: 20 * time.Second}, withRetries(1), safeToRepeat)
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 
 		a.forgetTasks()
@@ -23,7 +23,7 @@ var crashScenarios = map[string]func(*world){
 	},
 	"reply to a lost task doesn't answer its retry": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
-		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1}, withRetries(1), resendingIfUnknown)
+		a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1}, withRetries(1), safeToRepeat)
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 
 		a.forgetTasks()
@@ -35,10 +35,10 @@ var crashScenarios = map[string]func(*world){
 	},
 	"lost task of a deleted job isn't retried by its successor": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone})
-		a.submitPayment(orphaning, withRetries(1), resendingIfUnknown)
+		a.submitPayment(orphaning, withRetries(1), safeToRepeat)
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 		w.deleteAndWait(books, "pay")
-		a.submitPayment(orphaning, withRetries(1), resendingIfUnknown)
+		a.submitPayment(orphaning, withRetries(1), safeToRepeat)
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 
 		a.forgetTasks()

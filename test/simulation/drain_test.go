@@ -185,7 +185,7 @@ func rollOutDuringSends(kind traits) func(*world) {
 		w.mustAwait(books, "approved", v1alpha1.ReasonInputRequired)
 		w.followAdvice(books, "approved")
 		a.submit(books, script{Name: "asks", Work: work, Questions: 1})
-		a.submit(books, script{Name: "ends", Work: work}, resendingIfUnknown)
+		a.submit(books, script{Name: "ends", Work: work}, safeToRepeat)
 		time.Sleep(step)
 
 		w.restartManager()

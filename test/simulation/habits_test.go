@@ -379,7 +379,7 @@ func (t team) surviveCrashes() {
 	for i := range 1 + t.IntN(3) {
 		s := t.inventScript(fmt.Sprint(i))
 		s.Work = max(s.Work, t.between(10*time.Second, time.Minute))
-		t.submit(s, withRetries(2), resendingIfUnknown)
+		t.submit(s, withRetries(2), safeToRepeat)
 		t.mayInterfere(s.Name)
 	}
 

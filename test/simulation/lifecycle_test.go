@@ -172,12 +172,12 @@ var lifecycleScenarios = map[string]func(*world){
 		w.mustAwaitDeletion(books, "pay")
 		a.expectArrivals(1)
 	},
-	"only onUnknown Resend sends a message again that the lookup doesn't find": func(w *world) {
+	"only safeToRepeat sends a message again that the lookup doesn't find": func(w *world) {
 		a := w.setUp(traits{})
 		a.refuseMessages(http.StatusInternalServerError, 10*time.Second)
 		w.disturbFor(5 * time.Minute)
 
-		a.submit(books, script{Name: "eager", Work: time.Second}, resendingIfUnknown)
+		a.submit(books, script{Name: "eager", Work: time.Second}, safeToRepeat)
 		a.submit(books, script{Name: "careful", Work: time.Second})
 
 		w.mustAwait(books, "eager", v1alpha1.ReasonCompleted)

@@ -72,10 +72,10 @@ var receiptScenarios = map[string]func(*world){
 	"reapplied job stays Unknown until the user resends it": func(w *world) {
 		a := w.setUp(ordinary)
 		a.refuseMessages(http.StatusInternalServerError, 10*time.Second)
-		a.submitPayment(resendingIfUnknown)
+		a.submitPayment(safeToRepeat)
 		w.mustAwait(books, "pay", v1alpha1.ReasonRecovering)
 
-		a.reapplyPayment(resendingIfUnknown)
+		a.reapplyPayment(safeToRepeat)
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
 		a.expectArrivals(1)

@@ -13,7 +13,7 @@ import (
 
 // recoveryScenarios leave an attempt in doubt at an agent that shows little about it.
 //
-// Time is virtual. With onUnknown: Resend, the operator repeats a message at most five times.
+// Time is virtual. With safeToRepeat, the operator repeats a message at most five times.
 var recoveryScenarios = map[string]func(*world){
 	"only task in the job's context is bound although it shows no message": func(w *world) {
 		a := w.setUp(traits{hidesHistory: true})
@@ -60,11 +60,11 @@ var recoveryScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
-	"onUnknown Resend replaces an unresolved messageId five times": func(w *world) {
+	"safeToRepeat replaces an unresolved messageId five times": func(w *world) {
 		a := w.setUp(traits{deduplicates: true, lookup: v1alpha1.LookupNone})
 		a.changeGateway(func(g *gateway) { g.losesTrack = func(string) bool { return true } })
 
-		a.submitPayment(resendingIfUnknown)
+		a.submitPayment(safeToRepeat)
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
 		a.expectArrivals(1 + 5) // the first attempt, and the resends

@@ -151,7 +151,7 @@ var slowScenarios = map[string]func(*world){
 	"slow send of an overdue job is not repeated": func(w *world) {
 		a := w.setUp(onlyResponds)
 
-		a.submit(books, script{Name: "pay", Work: 8 * time.Minute}, withActiveDeadline(120), resendingIfUnknown)
+		a.submit(books, script{Name: "pay", Work: 8 * time.Minute}, withActiveDeadline(120), safeToRepeat)
 
 		w.expectPhaseAfter(9*time.Minute, "pay", v1alpha1.PhaseCompleted)
 		a.expectStartedTasks(1)

@@ -139,7 +139,7 @@ var failureScenarios = map[string]func(*world){
 	"failure after the work is retried if the job may run twice": func(w *world) {
 		a := w.setUp(traits{})
 
-		a.submitExpecting(failedPayment, resendingIfUnknown)
+		a.submitExpecting(failedPayment, safeToRepeat)
 
 		w.expectEnd(books, "pay", 10*time.Minute, v1alpha1.PhaseCompleted)
 		a.expectTasks("pay", failed, completed)

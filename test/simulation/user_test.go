@@ -133,7 +133,7 @@ func suspended(s *v1alpha1.DelegationSpec) { s.Suspend = true }
 
 func orphaning(s *v1alpha1.DelegationSpec) { s.DeletionPolicy = v1alpha1.DeletionOrphan }
 
-func resendingIfUnknown(s *v1alpha1.DelegationSpec) { s.OnUnknown = v1alpha1.UnknownResend }
+func safeToRepeat(s *v1alpha1.DelegationSpec) { s.SafeToRepeat = true }
 
 // submit creates a job with the name of its script. The label batch has that name up to its last hyphen.
 func (a *agent) submit(namespace string, s script, options ...option) {

@@ -149,7 +149,7 @@ func (s *sim) checkOneInDoubt(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	}
 
 	facts := s.facts[attempt.id]
-	exception := exceptIf(d.Spec.OnUnknown == v1alpha1.UnknownResend || facts.allowsDuplicate(attempt.message.id), exceptConsent)
+	exception := exceptIf(d.Spec.SafeToRepeat || facts.allowsDuplicate(attempt.message.id), exceptConsent)
 
 	if earlier := facts.acceptance(attempt.message.id); earlier != nil {
 		s.violateUnless(exception, promiseOneInDoubt, "attempt %d of %s is sent, and the agent accepted attempt %d",

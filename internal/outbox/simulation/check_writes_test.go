@@ -152,7 +152,7 @@ func (s *sim) checkAutomaticRetry(d *v1alpha1.Delegation, task *fakeTask) {
 
 // mayRepeatLostTask reports whether a job has accepted to run twice.
 func mayRepeatLostTask(d *v1alpha1.Delegation) bool {
-	return d.Spec.OnUnknown == v1alpha1.UnknownResend && len(d.Spec.Refines) == 0
+	return d.Spec.SafeToRepeat && len(d.Spec.Refines) == 0
 }
 
 func (s *sim) checkRequestedRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
@@ -190,7 +190,7 @@ func (s *sim) checkReplacedID(id int, d *v1alpha1.Delegation) {
 	switch {
 	case !s.wasUnresolved(messageID):
 		s.violate(promiseNewID, "%s replaces %s, whose outcome the agent hasn't lost", d.Name, messageID)
-	case isAutomatic && d.Spec.OnUnknown != v1alpha1.UnknownResend:
+	case isAutomatic && !d.Spec.SafeToRepeat:
 		s.violate(promiseRetries, "%s replaces %s, and nobody has asked for a resend", d.Name, messageID)
 	case isAutomatic && exceedsLimit:
 		s.violate(promiseResendLimit, "%s replaces %s after it has replaced %v", d.Name, messageID, facts.replacedIDs)

@@ -112,8 +112,8 @@ var removedRules = []struct {
 		removal: defects.Defect{
 			Name:      "a restored attempt is not resent",
 			File:      "../facts_resend.go",
-			Function:  "resendsUnknown",
-			Statement: "return dec.spec.OnUnknown == v1alpha1.UnknownResend",
+			Function:  "mayRepeatWork",
+			Statement: "return dec.spec.SafeToRepeat",
 		},
 		firstSeed:  705,
 		wantBroken: promiseOneTask,

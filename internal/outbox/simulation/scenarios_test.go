@@ -96,7 +96,7 @@ func (s *sim) loseTasks() {
 	}
 
 	s.submit("a", func(d *v1alpha1.Delegation) {
-		d.Spec.OnUnknown = v1alpha1.UnknownResend
+		d.Spec.SafeToRepeat = true
 		d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 2, Backoff: metav1.Duration{Duration: 30 * time.Second}}
 	})
 }
@@ -207,7 +207,7 @@ func (s *sim) drawMessage(d *v1alpha1.Delegation) {
 func (s *sim) drawPolicies(spec *v1alpha1.DelegationSpec) {
 	spec.DeliveryDeadline.Duration = pick(s, 20*time.Second, 5*time.Minute, 30*time.Minute, 6*time.Hour, 6*time.Hour)
 	spec.DeletionPolicy = pick(s, v1alpha1.DeletionCancel, v1alpha1.DeletionCancel, v1alpha1.DeletionOrphan)
-	spec.OnUnknown = pick(s, v1alpha1.UnknownEscalate, v1alpha1.UnknownEscalate, v1alpha1.UnknownEscalate, v1alpha1.UnknownResend)
+	spec.SafeToRepeat = pick(s, false, false, false, true)
 
 	if s.chance(10) {
 		spec.ActiveDeadlineSeconds = new(int64(s.between(10*time.Second, 30*time.Minute).Seconds()))

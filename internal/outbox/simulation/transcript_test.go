@@ -140,8 +140,8 @@ func formatRemoteAgent(remote remoteAgentSettings) string {
 }
 
 func formatSpec(spec *v1alpha1.DelegationSpec) string {
-	text := fmt.Sprintf("messageId=%q contextId=%q deadline=%s deletion=%s onUnknown=%s",
-		spec.MessageID, spec.ContextID, spec.DeliveryDeadline.Duration, spec.DeletionPolicy, spec.OnUnknown)
+	text := fmt.Sprintf("messageId=%q contextId=%q deadline=%s deletion=%s safeToRepeat=%t",
+		spec.MessageID, spec.ContextID, spec.DeliveryDeadline.Duration, spec.DeletionPolicy, spec.SafeToRepeat)
 	text += fmt.Sprintf(" text=%q parts=%d", *spec.Message.Parts[0].Text, len(spec.Message.Parts))
 
 	if spec.Continues != nil {

@@ -125,6 +125,7 @@ func (s *sim) submitReply(jobName string, read questionAsRead) {
 	suspended := s.chance(20)
 	id := s.submit(fmt.Sprintf("b%d", len(s.facts)), func(d *v1alpha1.Delegation) {
 		d.Spec.Continues = &v1alpha1.QuestionReference{Name: jobName, Digest: read.Digest}
+		d.Spec.SafeToRepeat = false
 		d.Spec.Suspend = suspended
 	})
 	s.facts[id].readQuestion = read

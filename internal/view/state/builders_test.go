@@ -73,7 +73,7 @@ func expectingPay(d *v1alpha1.Delegation) {
 }
 
 func safeToRepeat(d *v1alpha1.Delegation) {
-	d.Spec.OnUnknown = v1alpha1.UnknownResend
+	d.Spec.SafeToRepeat = true
 }
 
 func withEarlierTask(d *v1alpha1.Delegation) {

@@ -54,7 +54,7 @@ func NeedsVerification(d *v1alpha1.Delegation) bool {
 // AwaitsVerification reports whether a job that needs verification belongs in the inbox. It doesn't if a user has
 // already decided about it, or if it can be retried without a check.
 func AwaitsVerification(d *v1alpha1.Delegation) bool {
-	if !NeedsVerification(d) || isSafeToRepeat(d) {
+	if !NeedsVerification(d) || d.Spec.SafeToRepeat {
 		return false
 	}
 	return d.Status.Reason() != v1alpha1.ReasonAbandoned && !hasPendingResolution(d)
@@ -65,17 +65,13 @@ func AwaitsVerification(d *v1alpha1.Delegation) bool {
 // The listed tools can't show that for a job that expects none: its framework may report no calls, and
 // spec.output.store can hide them.
 func IsSafeToRetry(job *v1alpha1.Delegation) bool {
-	if isSafeToRepeat(job) {
+	if job.Spec.SafeToRepeat {
 		return true
 	}
 	if record.NeedsForce(job) {
 		return false
 	}
 	return !MayBePartlyDone(job) || hasFailedBeforeExpectedTools(job)
-}
-
-func isSafeToRepeat(job *v1alpha1.Delegation) bool {
-	return job.Spec.OnUnknown == v1alpha1.UnknownResend
 }
 
 // hasFailedBeforeExpectedTools reports whether a job expects tools, and its latest task, if any, has called none of

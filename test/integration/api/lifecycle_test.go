@@ -33,6 +33,11 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 			manifest: delegation(asReply(), set("1h", "spec", "inputTimeout")),
 			invalid:  "spec.inputTimeout",
 		},
+		{
+			name:     "refuses safeToRepeat on a reply",
+			manifest: delegation(asReply(), set(true, "spec", "safeToRepeat")),
+			invalid:  "spec.safeToRepeat",
+		},
 		{name: "refuses an empty author", manifest: spec("author", ""), invalid: "spec.author"},
 		{
 			name:     "refuses continues without a name",
@@ -115,8 +120,7 @@ func TestDelegationLifecycleSchema(t *testing.T) {
 		{name: "refuses a malformed notAfter", manifest: spec("notAfter", "tomorrow"), invalid: "spec.notAfter"},
 		{name: "accepts the deletionPolicy Orphan", manifest: spec("deletionPolicy", "Orphan")},
 		{name: "refuses an unknown deletionPolicy", manifest: spec("deletionPolicy", "Delete"), invalid: "spec.deletionPolicy"},
-		{name: "accepts onUnknown Resend", manifest: spec("onUnknown", "Resend")},
-		{name: "refuses an unknown onUnknown", manifest: spec("onUnknown", "Retry"), invalid: "spec.onUnknown"},
+		{name: "accepts safeToRepeat", manifest: spec("safeToRepeat", true)},
 		{name: "accepts the output store None", manifest: spec("output", object("store", "None"))},
 		{name: "refuses an unknown output store", manifest: spec("output", object("store", "Disk")), invalid: "spec.output.store"},
 	})

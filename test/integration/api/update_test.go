@@ -285,7 +285,7 @@ func TestMutableFields(t *testing.T) {
 				set("1h", "spec", "deliveryDeadline"),
 				set(int64(60), "spec", "activeDeadlineSeconds"),
 				set("Orphan", "spec", "deletionPolicy"),
-				set("Resend", "spec", "onUnknown"),
+				set(true, "spec", "safeToRepeat"),
 			),
 		},
 	})

@@ -75,7 +75,7 @@ func TestMessageThatIsWithdrawnDuringAnOutageIsNeverSent(t *testing.T) {
 	agent.Set(harness.Switches{Deduplicate: true, SendStatus: http.StatusServiceUnavailable})
 	deleted := s.Script("deleted", "now").Build()
 	resend := s.Script("resend", "now").Agent("best-effort").Build()
-	resend.Spec.OnUnknown = v1alpha1.UnknownResend
+	resend.Spec.SafeToRepeat = true
 	s.Create(
 		deleted,
 		resend,

@@ -184,7 +184,7 @@ func TestRestoreWithoutStatusSendsNothingToAnAgentThatHasForgotten(t *testing.T)
 
 	// Five jobs end in different ways.
 	s.Create(
-		s.Script("eager", "now").With(func(spec *v1alpha1.DelegationSpec) { spec.OnUnknown = v1alpha1.UnknownResend }).Build(),
+		s.Script("eager", "now").With(func(spec *v1alpha1.DelegationSpec) { spec.SafeToRepeat = true }).Build(),
 		s.Script("paid", "now").MessageID("paid").Build(),
 		s.Script("resent", "now").Agent("lossy").Build(),
 		s.Script("canceled", "").Agent("busy").Build(),

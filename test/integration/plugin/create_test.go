@@ -22,7 +22,7 @@ func TestManifestForGitHoldsItsMessageIDAndCanBeAppliedTwice(t *testing.T) {
 	args := []string{
 		"create", "x", "--agent", "finance", "--text", "Hello", "--data", `{"n": 9007199254740993}`, "--accept", "text/csv",
 		"--label", "month=2026-09", "-o", "yaml", "--ttl", "30d", "--deadline", "15m", "--input-timeout", "2d", "--retries", "3",
-		"--on-unknown", "resend",
+		"--safe-to-repeat",
 	}
 
 	ran := s.Plugin("", append(args, "--dry-run=client")...)
@@ -47,7 +47,7 @@ func TestManifestForGitHoldsItsMessageIDAndCanBeAppliedTwice(t *testing.T) {
 	assert.Equal(t, "TTL", *job.Spec.TTLSecondsAfterFinished, 30*24*3600)
 	assert.Equal(t, "deadline", *job.Spec.ActiveDeadlineSeconds, 15*60)
 	assert.Equal(t, "retry limit", job.Spec.Retry.Limit, 3)
-	assert.Equal(t, "onUnknown", job.Spec.OnUnknown, v1alpha1.UnknownResend)
+	assert.Equal(t, "safeToRepeat", job.Spec.SafeToRepeat, true)
 	assert.Equal(t, "input timeout", job.Spec.InputTimeout.Duration, 48*time.Hour)
 	assert.Equal(t, "label", job.Labels["month"], "2026-09")
 	assert.Contains(t, "the data", string(job.Spec.Message.Parts[1].Data.Raw), "9007199254740993")

@@ -122,10 +122,10 @@ func TestOnlyItsAuthorChangesAReply(t *testing.T) {
 		"ben can't set a first messageId":       refused(change(ben, active, `{"messageId":"m-1"}`), refusal+"messageId"),
 		"ben can't set a first contextId":       refused(change(ben, active, `{"contextId":"c-1"}`), refusal+"contextId"),
 		"ben can't extend the deadline":         refused(change(ben, active, `{"deliveryDeadline":"100h"}`), refusal+"deliveryDeadline"),
-		"ben can't set onUnknown":               refused(change(ben, active, `{"onUnknown":"Resend","cancel":true}`), refusal+"onUnknown"),
+		"ben can't set safeToRepeat":            refused(change(ben, job, `{"safeToRepeat":true,"cancel":true}`), refusal+"safeToRepeat"),
 		"ben can't set a job's first messageId": refused(change(ben, job, `{"messageId":"m-1"}`), refusal+"messageId"),
 
-		"ben writes equivalent values":  allowed(change(ben, active, `{"deliveryDeadline":"72h0m0s","cancel":false,"onUnknown":null}`)),
+		"ben writes equivalent values":  allowed(change(ben, active, `{"deliveryDeadline":"72h0m0s","cancel":false,"safeToRepeat":null}`)),
 		"ben suspends and cancels":      allowed(change(ben, active, `{"suspend":true,"cancel":true}`)),
 		"ben resolves":                  allowed(change(ben, active, `{"resolution":{"action":"Resend","attempt":1,"author":"ben"}}`)),
 		"ben resumes an unsigned reply": allowed(change(ben, unsigned, `{"suspend":false}`)),

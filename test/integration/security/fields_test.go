@@ -49,7 +49,7 @@ var jobFields = map[string]fieldChange{
 	"ttlSecondsAfterFinished": {patch: `"ttlSecondsAfterFinished":3600`, acceptedOn: "job schedule"},
 	"deliveryDeadline":        {patch: `"deliveryDeadline":"1s"`, acceptedOn: "job schedule"},
 	"deletionPolicy":          {patch: `"deletionPolicy":"Orphan"`, acceptedOn: "job schedule"},
-	"onUnknown":               {patch: `"onUnknown":"Resend"`, acceptedOn: "job schedule"},
+	"safeToRepeat":            {patch: `"safeToRepeat":true`, acceptedOn: "job schedule"},
 	"retry.limit":             {patch: `"retry":{"limit":1}`, acceptedOn: "job schedule"},
 	"retry.backoff":           {patch: `"retry":{"limit":1,"backoff":"1s"}`, acceptedOn: "job schedule"},
 	"output.store":            {patch: `"output":{"store":"None"}`, acceptedOn: "job schedule"},

@@ -140,12 +140,6 @@ func permissionsToReply(t *testing.T, s *harness.Space) map[string]permission {
 			},
 			wantAllowed: []string{"arno"},
 		},
-		"an approving editor sets onUnknown Resend on a reply": {
-			request: updateRequest(t, s, "waiting", func(d *v1alpha1.Delegation) {
-				d.Spec.OnUnknown = v1alpha1.UnknownResend
-			}),
-			wantAllowed: []string{"arno"},
-		},
 		"an approving editor resumes a suspended reply": {
 			request: updateRequest(t, s, "waiting", func(d *v1alpha1.Delegation) {
 				d.Spec.Suspend = false
