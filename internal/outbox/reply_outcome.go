@@ -230,6 +230,7 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 		draft.applyReport(jobDec.explainTask(draft))
 	}
 
+	draft.setRetryNeedsForce()
 	update := Update{
 		Status: draft.DelegationStatus,
 		Event:  statusEvent(&job.Record.Status, &draft.DelegationStatus),

@@ -109,7 +109,7 @@ func TestRetryNeedsForceIfADuplicateMayHaveDoneTheWork(t *testing.T) {
 			w.Settle()
 
 			assert.Equal(t, "the phase", w.Delegation.Status.Phase, v1alpha1.PhaseFailed)
-			assert.Equal(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
+			assert.Equal(t, "NeedsForce", w.Delegation.Status.RetryNeedsForce, true)
 		})
 	}
 }

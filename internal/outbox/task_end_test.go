@@ -87,7 +87,7 @@ func TestAnUnmetExpectation(t *testing.T) {
 
 		t.Run("after "+way+" is retried only by force, with a new messageId", func(t *testing.T) {
 			w := fail(t)
-			assert.Same(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
+			assert.Same(t, "NeedsForce", w.Delegation.Status.RetryNeedsForce, true)
 
 			w.ForceRetry()
 

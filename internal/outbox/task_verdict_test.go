@@ -201,7 +201,7 @@ func TestAJobThatHasFailedAfterItsWork(t *testing.T) {
 
 		w.Settle()
 
-		assert.Same(t, "NeedsForce", record.NeedsForce(w.Delegation), true)
+		assert.Same(t, "NeedsForce", w.Delegation.Status.RetryNeedsForce, true)
 	})
 
 	t.Run("remembers its tools after the retry", func(t *testing.T) {

@@ -25,9 +25,12 @@ func IsRetryPending(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase.Retryable() && !IsFinished(d)
 }
 
-// NeedsForce reports whether a failed job may have a task that is still running or has completed.
-func NeedsForce(d *v1alpha1.Delegation) bool {
-	status := &d.Status
+// NeedsForce reports whether a failed job may have a task that is still running or has completed. The operator decides
+// by this function, and publishes its result for clients as status.retryNeedsForce.
+func NeedsForce(status *v1alpha1.DelegationStatus) bool {
+	if !status.Phase.Retryable() {
+		return false
+	}
 	if status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForForce {
 		return true
 	}
@@ -83,7 +86,7 @@ func (r *Record) ExplainRefusedRetry() string {
 	if request.MessageID != r.SentMessageID() {
 		return fmt.Sprintf("it refers to message %s, and the latest one is %s", request.MessageID, r.SentMessageID())
 	}
-	if NeedsForce(r.Delegation) && !request.Force {
+	if NeedsForce(&r.Status) && !request.Force {
 		return "the work may have been done, and the request lacks force"
 	}
 

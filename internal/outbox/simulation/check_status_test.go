@@ -25,11 +25,27 @@ func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 	s.checkEvidence(old, next)
 	s.checkOverruleKept(old, next)
 	s.checkFailureAfterWork(old, next)
+	s.checkRetryNeedsForce(next)
 	s.checkWayOut(next)
 	s.checkClass(next)
 	s.checkSucceeded(next)
 	s.checkDeadlinePause(old, next)
 	s.checkDeadlineRestart(old, next)
+}
+
+// checkRetryNeedsForce compares the field with the decision about a request without force.
+func (s *sim) checkRetryNeedsForce(d *v1alpha1.Delegation) {
+	if !record.CanRetry(d) || !record.IsFinished(d) {
+		return
+	}
+
+	requested := d.DeepCopy()
+	requested.Spec.RetryRequest = new(record.Read(d).NextRetryRequest())
+	isRefused := record.Read(requested).Lifecycle != record.RetryRequested
+
+	if d.Status.RetryNeedsForce != isRefused {
+		s.violate(promiseTruth, "%s has retryNeedsForce %t, and a retry without force is refused: %t", d.Name, !isRefused, isRefused)
+	}
 }
 
 // checkForward is P5: what is certain stays so, until a retry. Only the phase changes if a user overrules an expectation.

@@ -255,7 +255,7 @@ func explainStop(d *v1alpha1.Delegation) string {
 	}
 
 	stopped := slices.Contains([]string{"Pending", "Rejected", "Undelivered", "Unknown"}, state.Phase(d))
-	riskyRetry := record.CanRetry(d) && record.NeedsForce(d)
+	riskyRetry := record.CanRetry(d) && d.Status.RetryNeedsForce
 	needsExplanation := stopped || riskyRetry || state.IsBlocked(d) || distinctReason(d) != ""
 	if !needsExplanation {
 		return ""

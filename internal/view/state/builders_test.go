@@ -8,6 +8,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 type option = func(*v1alpha1.Delegation)
@@ -21,6 +22,8 @@ func newDelegation(name string, phase v1alpha1.Phase, reason v1alpha1.Reason, op
 	for _, apply := range options {
 		apply(d)
 	}
+
+	d.Status.RetryNeedsForce = record.NeedsForce(&d.Status)
 	return d
 }
 

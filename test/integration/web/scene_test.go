@@ -145,7 +145,7 @@ func (s scene) createJobInDoubt(name string) {
 	})
 	s.createWithStatus(job, v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork,
 		`"taskId":"t-1","state":"TASK_STATE_FAILED","tools":[{"name":"pay","inDoubt":1}],`+
-			`"delivery":{"state":"Accepted","internal":{"waitsFor":"Force"}},`)
+			`"retryNeedsForce":true,"delivery":{"state":"Accepted","internal":{"waitsFor":"Force"}},`)
 }
 
 // loseResponses makes Delegations whose outcome is unknown.
