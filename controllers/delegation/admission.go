@@ -38,29 +38,43 @@ func (r *Reconciler) requestAdmission(rc *reconciliation) {
 	rc.admission = admissions[verdict]
 	rc.permits.admitted = verdict == admission.Admitted
 
-	if verdict != admission.SendLimit {
-		rc.state.sendWait = sendWait{}
-		return
+	if verdict == admission.SendLimit {
+		rc.state.queue.observe(r.sendLimit(rc), r.Clock.Now())
+		rc.state.wasQueued = true
+	} else if !rc.state.queue.ForCall {
+		rc.state.queue = queueWait{}
 	}
-	rc.state.sendWait.observe(r.Budgets.Admission.LimitOf(rc.name), r.Clock.Now())
-	rc.state.wasQueued = true
 }
 
-// sendWait describes a job's wait for a place for its send.
-type sendWait struct {
-	since time.Time
-	// limit is the limit that the status names, and lastSeen is when that limit last held the job back.
-	limit    record.Limit
+// sendLimit returns what keeps a job from getting a place for its send.
+func (r *Reconciler) sendLimit(rc *reconciliation) record.Limit {
+	switch {
+	case rc.agent.IsUnreachable():
+		return record.LimitOutage
+	case rc.agent.IsRestarting():
+		return record.LimitRestart
+	default:
+		return r.Budgets.Admission.LimitOf(rc.name)
+	}
+}
+
+// queueWait is a Delegation's one record of the limit that it waits for.
+type queueWait struct {
+	outbox.QueueWait
+	// lastSeen is when the named limit last held the Delegation back.
 	lastSeen time.Time
 }
 
-// observe records the limit that holds the job back now. It replaces the named limit only if that hasn't been seen for
-// ReportWaitAfter, because two limits can alternate, and each change costs every queued job a status write.
-func (w *sendWait) observe(limit record.Limit, now time.Time) {
-	w.since = cmp.Or(w.since, now)
+// observe records the limit that holds the Delegation back now. Two limits can alternate, and each change costs every
+// queued job a status write. So the named limit stays until it hasn't been seen for ReportWaitAfter, unless the agent
+// goes down or comes back.
+func (w *queueWait) observe(limit record.Limit, now time.Time) {
+	w.Since = cmp.Or(w.Since, now)
 
-	if limit == w.limit || now.Sub(w.lastSeen) >= record.ReportWaitAfter {
-		w.limit = limit
+	isOutdated := now.Sub(w.lastSeen) >= record.ReportWaitAfter
+	involvesDowntime := limit.IsDowntime() || w.Limit.IsDowntime()
+	if limit == w.Limit || isOutdated || involvesDowntime {
+		w.Limit = limit
 		w.lastSeen = now
 	}
 }

@@ -70,7 +70,7 @@ func newSentJobWithQueuedStatus(t *testing.T, namespace, name string) *v1alpha1.
 }
 
 func TestAlternatingLimitsDoNotChangeTheNamedOne(t *testing.T) {
-	var wait sendWait
+	var wait queueWait
 	now := time.Now()
 
 	for range 10 {
@@ -78,17 +78,27 @@ func TestAlternatingLimitsDoNotChangeTheNamedOne(t *testing.T) {
 		wait.observe(record.LimitPause, now.Add(10*time.Second))
 		now = now.Add(20 * time.Second)
 
-		assert.Equal(t, "the named limit", wait.limit, record.LimitMaxInFlight)
+		assert.Equal(t, "the named limit", wait.Limit, record.LimitMaxInFlight)
 	}
 }
 
 func TestALimitThatHasTakenOverIsNamed(t *testing.T) {
-	var wait sendWait
+	var wait queueWait
 	start := time.Now()
 	wait.observe(record.LimitMaxInFlight, start)
 
 	wait.observe(record.LimitPause, start.Add(record.ReportWaitAfter))
 
-	assert.Equal(t, "the named limit", wait.limit, record.LimitPause)
-	assert.Same(t, "the start of the wait", wait.since, start)
+	assert.Equal(t, "the named limit", wait.Limit, record.LimitPause)
+	assert.Same(t, "the start of the wait", wait.Since, start)
+}
+
+func TestAnOutageIsNamedAtOnce(t *testing.T) {
+	var wait queueWait
+	start := time.Now()
+	wait.observe(record.LimitMaxInFlight, start)
+
+	wait.observe(record.LimitOutage, start.Add(time.Second))
+
+	assert.Equal(t, "the named limit", wait.Limit, record.LimitOutage)
 }

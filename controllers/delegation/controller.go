@@ -170,8 +170,7 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 			continue
 		}
 		if queued, ok := errors.AsType[*queuedError](err); ok {
-			rc.state.queuedFor = queued.limit
-			return r.requeueForCall(rc, queued.until), nil
+			return r.requeueForCall(rc, queued.limit, queued.until), nil
 		}
 
 		return ctrl.Result{}, err
@@ -230,15 +229,10 @@ func (r *Reconciler) decisionInput(rc *reconciliation) outbox.State {
 		Calls:          rc.state.calls,
 		Admission:      rc.admission,
 		Outage:         rc.agent.HasOutage(),
-		Unreachable:    rc.agent.IsUnreachable(),
-		Restarting:     rc.agent.IsRestarting(),
 		Failures:       rc.state.failures,
 		LastTaskUpdate: rc.state.lastTaskUpdate,
 		DeletionSeen:   rc.state.deletionSeen,
-		QueuedSince:    rc.queuedSince(),
-		QueuedFor:      rc.state.queuedFor,
-		SendLimitSince: rc.state.sendWait.since,
-		SendLimit:      rc.state.sendWait.limit,
+		Queue:          rc.queueWait(),
 		WasQueued:      rc.state.wasQueued,
 		LastStop:       r.lastStop(rc.delegation),
 	}
@@ -261,11 +255,13 @@ func needsPolls(d *v1alpha1.Delegation) bool {
 // returns when to reconcile again if no event comes first.
 func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.Result {
 	d := rc.delegation
-	rc.state.queuedSince = time.Time{}
 	if wait.KeepsPlace {
 		rc.permits.waitsFor = admissionPermit
-	} else {
-		rc.state.sendWait = sendWait{}
+	}
+
+	rc.state.queue.ForCall = false
+	if !wait.KeepsPlace || rc.admission != outbox.QueuedForSend {
+		rc.state.queue = queueWait{}
 	}
 
 	agentUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient
@@ -294,7 +290,7 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 
 // requeueForCall returns the result of a reconcile that has ended with a queuedError. The Delegation is woken when its
 // turn comes. If it is new or Pending, it is also requeued in time to report a long wait.
-func (r *Reconciler) requeueForCall(rc *reconciliation, until time.Time) ctrl.Result {
+func (r *Reconciler) requeueForCall(rc *reconciliation, limit record.Limit, until time.Time) ctrl.Result {
 	rc.state.wasQueued = true
 	if rc.delegation.DeletionTimestamp != nil {
 		rc.state.deletionQueued = r.Clock.Now()
@@ -305,9 +301,10 @@ func (r *Reconciler) requeueForCall(rc *reconciliation, until time.Time) ctrl.Re
 	}
 
 	now := r.Clock.Now()
-	rc.state.queuedSince = cmp.Or(rc.state.queuedSince, now)
+	rc.state.queue.observe(limit, now)
+	rc.state.queue.ForCall = true
 
-	reportAt := rc.state.queuedSince.Add(record.ReportWaitAfter)
+	reportAt := rc.state.queue.ReportTime()
 	reportsFirst := until.IsZero() || reportAt.Before(until)
 	if reportsFirst && reportAt.After(now) {
 		return r.requeueAt(reportAt)

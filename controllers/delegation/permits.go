@@ -115,14 +115,12 @@ func (rc *reconciliation) acquireSlot(slot flowcontrol.Slot, until time.Time) er
 	return nil
 }
 
-// queuedSince returns the start of a wait that may have to be reported. It is zero once the reconcile has had a slot,
-// because the status write would give up that slot.
-func (rc *reconciliation) queuedSince() time.Time {
-	if rc.permits.hadSlot {
-		return time.Time{}
-	}
-
-	return rc.state.queuedSince
+// queueWait returns the wait that may have to be reported. A wait for a call is over once the reconcile has had a slot,
+// which the status write would give up.
+func (rc *reconciliation) queueWait() outbox.QueueWait {
+	wait := rc.state.queue.QueueWait
+	wait.ForCall = wait.ForCall && !rc.permits.hadSlot
+	return wait
 }
 
 func (p *permits) trySlot(agent *agentpool.Agent, slot flowcontrol.Slot) bool {

@@ -35,13 +35,9 @@ type delegationState struct {
 
 	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
 	lastTaskUpdate time.Time
-	// sendWait is zero unless the job waits for admission with the verdict SendLimit.
-	sendWait sendWait
-	// queuedSince is when a new or Pending Delegation began to wait for a call, or zero.
-	queuedSince time.Time
-	// queuedFor is the limit for which a call was last queued.
-	queuedFor record.Limit
-	// wasQueued is true if the Delegation has ever had one of these waits.
+	// queue is the wait of a new or Pending Delegation for a limit, or the zero value.
+	queue queueWait
+	// wasQueued is true if the Delegation has ever waited for a limit.
 	wasQueued bool
 	// rateLimit outlives a reconcile only while the Delegation is queued for a rate token. It may be nil.
 	rateLimit *ratelimit.Caller

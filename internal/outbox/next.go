@@ -84,7 +84,7 @@ func (dec *decision) planUnfinished() Step {
 func (dec *decision) planDelivery() Step {
 	switch dec.record.Delivery {
 	case record.Fresh:
-		return dec.keepPlaceInOutage(dec.planLongWait(dec.planSend(firstAttempt)))
+		return dec.planFirstSend()
 	case record.Accepted:
 		// Only jobs get this far. A reply is finished as soon as the agent accepts it.
 		return jobDecision{dec}.planTask()

@@ -37,7 +37,7 @@ func TestAQueuedJob(t *testing.T) {
 		"reports the outage that holds up the jobs ahead of it": {
 			given: func(w *world) {
 				w.SetClock(record.ReportWaitAfter)
-				w.Unreachable = true
+				w.Queue.Limit = record.LimitOutage
 			},
 			wantReason: v1alpha1.ReasonAgentUnreachable,
 		},
@@ -47,7 +47,7 @@ func TestAQueuedJob(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.Admission = QueuedForSend
-			w.SendLimitSince = start
+			w.Queue.Since = start
 			test.given(w)
 
 			got := w.Decide()

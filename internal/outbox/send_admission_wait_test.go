@@ -17,7 +17,7 @@ func TestAnAdmittedJobThatWaitsLongForACallSlotIsNoLongerReportedAsQueued(t *tes
 	w.Settle()
 
 	w.Admission = Admitted
-	w.QueuedSince = start
+	w.Queue = QueueWait{Since: start, ForCall: true}
 	w.SetClock(time.Minute)
 
 	w.Expect(testCase{

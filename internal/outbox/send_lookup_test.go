@@ -53,13 +53,28 @@ func TestAProcessBelievesOnlyWhatItSaw(t *testing.T) {
 		"doesn't look the message up again after waiting only for a call slot": {
 			given: func(w *world) {
 				w.FindNothing()
-				w.QueuedSince = start
+				w.Queue = QueueWait{Since: start, ForCall: true}
 				w.SetClock(time.Minute)
 				w.Settle()
 				w.EndReconcile()
 				w.FindContextFree()
 			},
 			wantCall: wire.SendMessage,
+		},
+		"looks the message up again if a wait for a call slot has followed a hold": {
+			given: func(w *world) {
+				w.FindNothing()
+				w.Delegation.Spec.Suspend = true
+				w.Settle()
+				w.EndReconcile()
+				w.Delegation.Spec.Suspend = false
+				w.Queue = QueueWait{Since: start, ForCall: true}
+				w.SetClock(time.Minute)
+				w.Settle()
+				w.EndReconcile()
+				w.FindContextFree()
+			},
+			wantCall: wire.ListTasks,
 		},
 		"looks a message up before it is Undelivered": {
 			given: func(w *world) {

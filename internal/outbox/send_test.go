@@ -62,7 +62,7 @@ func TestNextStepOfAnUnsentMessage(t *testing.T) {
 		"doesn't report a short wait for a call slot": {
 			given: func(w *world) {
 				w.UseGeneratedMessageID()
-				w.QueuedSince = start
+				w.Queue = QueueWait{Since: start, ForCall: true}
 				w.SetClock(time.Second)
 			},
 			wantWrites: new(0),
@@ -71,7 +71,7 @@ func TestNextStepOfAnUnsentMessage(t *testing.T) {
 		"reports a long wait for a call slot once": {
 			given: func(w *world) {
 				w.UseGeneratedMessageID()
-				w.QueuedSince = start
+				w.Queue = QueueWait{Since: start, ForCall: true}
 				w.SetClock(time.Minute)
 			},
 			wantWrites:  new(1),

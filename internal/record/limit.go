@@ -25,3 +25,16 @@ const (
 	// LimitMessageMemory stands for the budgets for large messages: per namespace, per agent and in total.
 	LimitMessageMemory Limit = "memory for large messages"
 )
+
+// The states of an agent that hold up its queue, because the jobs at the front keep their places.
+const (
+	// LimitOutage means that the latest call to the agent got no response.
+	LimitOutage Limit = "outage"
+	// LimitRestart means that a draining proxy has just refused a message.
+	LimitRestart Limit = "restart"
+)
+
+// IsDowntime reports whether the limit is an outage or a restart.
+func (l Limit) IsDowntime() bool {
+	return l == LimitOutage || l == LimitRestart
+}
