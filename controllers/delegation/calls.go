@@ -87,9 +87,10 @@ func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call out
 
 // hasConfidentialErrors reports whether the agent's error may quote something that its readers aren't allowed to see.
 func (rc *reconciliation) hasConfidentialErrors(operation wire.Operation) bool {
-	// A tenant may not read the agent's credentials. The owner's calls count too, because tenants share their pings.
-	// A tenant's task is still polled after the agent is no longer shared.
-	if rc.agent.Shared || rc.delegation.AgentKey().Namespace != rc.delegation.Namespace {
+	// An error may quote the agent's credentials, which tenants must not see. At a shared agent that includes the errors
+	// of the owner's calls, because all namespaces share the results of pings.
+	// A job from another namespace is still polled after its agent has stopped being shared.
+	if rc.agent.Shared || rc.delegation.UsesCrossNamespaceAgent() {
 		return true
 	}
 

@@ -39,9 +39,11 @@ func (rc *reconciliation) drainContext() (context.Context, context.CancelFunc) {
 	}
 }
 
-// yieldToSuccessor returns the context for requests that aren't needed to record a response. If the agent's rate limit
-// allows no bursts, the shutdown cancels it with errShutdown. The successor doesn't count this manager's requests, so
-// one of them could make a gateway refuse the successor's message, and a 503 would leave that message in doubt.
+// yieldToSuccessor returns the context for optional requests, which aren't needed to record a response.
+//
+// During a drain, two managers call the agent, and each counts only its own requests. If the rate limit allows no
+// bursts, an optional request could make a gateway answer the successor's message with 503, which leaves that message
+// in doubt. In that case, the shutdown cancels the context with errShutdown.
 func (rc *reconciliation) yieldToSuccessor(ctx context.Context) (context.Context, context.CancelFunc) {
 	if rc.rateLimit().AllowsBursts() {
 		return ctx, func() {}

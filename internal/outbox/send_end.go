@@ -50,7 +50,7 @@ func (dec *decision) endIfPastNotAfter() Step {
 		// A cluster that no longer exists has probably sent this manifest, so wait until a lookup can tell.
 		return cmp.Or(
 			dec.requireUsableAgent(),
-			dec.requireNoEarlierDelivery(),
+			dec.requireAbsentAtAgent(),
 			dec.planHoldOrEnd(dec.checkTargets()),
 			dec.planHoldOrEnd(report),
 		)

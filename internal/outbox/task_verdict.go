@@ -25,8 +25,8 @@ import (
 //	fails                 doesn't                                         FailedAfterWork
 //	expires its question  proves no call                                  NoCall
 
-// evidenceOf returns the evidence in a response, which is nil if it is lost. A response that wasn't read for the job's
-// current spec proves nothing.
+// evidenceOf returns the evidence in a response. result is nil if the response is lost. In that case, or if it was read
+// for an earlier spec, the evidence meets no expectation and rules out no call.
 func (dec jobDecision) evidenceOf(result *CallResult) *Evidence {
 	if result != nil && result.Evidence.IsFor(dec.Delegation) {
 		return result.Evidence

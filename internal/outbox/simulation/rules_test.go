@@ -62,7 +62,7 @@ var removedRules = []struct {
 		removal: defects.Defect{
 			Name:      "a message is looked up before it is sent",
 			File:      "../send_lookup.go",
-			Function:  "requireNoEarlierDelivery",
+			Function:  "requireAbsentAtAgent",
 			Statement: "return nil",
 		},
 		firstSeed:  3059,
@@ -292,7 +292,7 @@ var removedRules = []struct {
 		removal: defects.Defect{
 			Name:      "the agent is asked for the tasks of a context",
 			File:      "../send_context.go",
-			Function:  "requireFreeContextAtAgent",
+			Function:  "requireNoOpenTaskInContext",
 			Statement: "return nil",
 		},
 		firstSeed:  1393,
