@@ -132,7 +132,7 @@ func TestExitCodeAndSuggestedCommand(t *testing.T) {
 		},
 		"an abandoned job isn't offered a retry": {
 			phase:       v1alpha1.PhaseFailed,
-			given:       func(d *v1alpha1.Delegation) { d.Status.Delivery.Internal.WaitsFor = v1alpha1.WaitsForForce },
+			given:       func(d *v1alpha1.Delegation) { d.Status.RetryNeedsForce = true },
 			wantCode:    Unsuccessful,
 			wantCommand: "kubectl delegation describe x",
 		},

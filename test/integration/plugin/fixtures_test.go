@@ -63,6 +63,7 @@ func pastDeadline() v1alpha1.DelegationStatus {
 	status := failedTask()
 	status.Conditions = notReady(v1alpha1.ReasonDeadlineExceeded)
 	status.State = v1alpha1.TaskStateWorking
+	status.RetryNeedsForce = true
 	return status
 }
 

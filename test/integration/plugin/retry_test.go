@@ -198,7 +198,7 @@ func TestRetryOfATaskThatMayStillRunNeedsForce(t *testing.T) {
 	s.Create(batchJob(s, "lost", "hold"), batchJob(s, "plain", "fail=1"))
 	s.AwaitPhase("lost", v1alpha1.PhaseWorking)
 	s.AwaitPhase("plain", v1alpha1.PhaseFailed)
-	s.Kubectl("patch", "dlg", "lost", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed"}}`)
+	s.Kubectl("patch", "dlg", "lost", "--subresource=status", "--type=merge", "-p", `{"status":{"phase":"Failed","retryNeedsForce":true}}`)
 
 	expectOutput(t, s, "retry lost plain", exitError, "part of its work", "plain retrying", "kubectl delegation retry lost --force")
 	if request := s.Get("lost").Spec.RetryRequest; request != nil {

@@ -134,7 +134,7 @@ func (s scene) createWithStatus(b *harness.DelegationBuilder, phase v1alpha1.Pha
 func (s scene) createLostJob(name string) {
 	s.Create(s.Delegation(name).With(titled("Pay the suppliers")).Build())
 	s.Kubectl("patch", "dlg", name, "--subresource=status", "--type=merge", "-p",
-		`{"status":{"phase":"Failed","taskId":"t-1","state":"TASK_STATE_WORKING",`+
+		`{"status":{"phase":"Failed","taskId":"t-1","state":"TASK_STATE_WORKING","retryNeedsForce":true,`+
 			`"delivery":{"state":"Accepted"},"completionTime":"2026-01-01T00:00:00Z"}}`)
 }
 
