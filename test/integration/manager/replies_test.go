@@ -119,7 +119,7 @@ func TestReplyThatComesTooLateIsRejected(t *testing.T) {
 	agent.CancelTask(job.Status.TaskID)
 	s.Create(s.Reply("late", "job", "approve").Build())
 
-	requireReadyReason(t, s.AwaitPhase("late", v1alpha1.PhaseRejected), v1alpha1.ReasonQuestionClosed, "refines")
+	requireReadyReason(t, s.AwaitPhase("late", v1alpha1.PhaseRejected), v1alpha1.ReasonQuestionClosed, "See Delegation job")
 }
 
 // The operator polls the task before each replay of a reply, so only a task without a history gets that replay.
