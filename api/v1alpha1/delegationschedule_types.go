@@ -167,6 +167,8 @@ type RunMetadata struct {
 }
 
 // DelegationScheduleStatus is the observed state of a schedule.
+//
+// Fields marked "Informational", and their children, aren't part of the stable API: a minor release may change them.
 type DelegationScheduleStatus struct {
 	// observedGeneration is the generation that this status describes. It is -1 until the operator writes the status.
 	// +optional
@@ -201,6 +203,7 @@ type DelegationScheduleStatus struct {
 	// +optional
 	NextScheduleTime *metav1.Time `json:"nextScheduleTime,omitempty"`
 	// nextLocalTime is nextScheduleTime in the schedule's time zone, such as 2026-12-24T02:30:00+01:00.
+	// Informational.
 	// +optional
 	// +kubebuilder:validation:MaxLength=64
 	NextLocalTime string `json:"nextLocalTime,omitempty"`

@@ -9,7 +9,8 @@
 The API version is `{{ $group.GroupVersionString }}`. It has four kinds: [Delegation](#delegation), [RemoteAgent](#remoteagent),
 [DelegationSchedule](#delegationschedule) and [DelegationReceipt](#delegationreceipt).
 [Concepts](concepts.md) explains the terms, and `kubectl explain` shows the same descriptions.
-This page leaves out the operator's internal fields, which aren't part of the [stable API](install.md#api-stability).
+A status field that is marked *Informational* isn't part of the [stable API](install.md#api-stability), and neither are its children:
+a minor release may change or remove them. This page leaves out the operator's internal fields, which aren't stable either.
 
 A field is optional unless it is marked as required. A *duration* is a string such as `90s` or `1h30m`, and a *time* is a string such as
 `2027-01-01T00:00:00Z`. The API server also checks formats and combinations of fields, and its error says what to change.
@@ -64,9 +65,10 @@ A field is optional unless it is marked as required. A *duration* is a string su
 {{- end }}
 {{- end -}}
 
-{{- /* "description" is a field's comment on one line, with the field's name as code. */ -}}
+{{- /* "description" is a field's comment on one line, with the field's name as code, and relative links to the docs. */ -}}
 {{- define "description" -}}
-{{- $text := .Doc | trim | replace "\n" " " | replace "|" "\\|" }}
+{{- $text := .Doc | trim | replace "\n\n" "<br>" | replace "\n" " " | replace "|" "\\|" | replace " Informational." " *Informational.*" }}
+{{- $text = regexReplaceAll `https://\S+/blob/main/docs/([\w/-]+\.md)(#[\w-]+)?` $text "[${1}](${1}${2})." }}
 {{- if hasPrefix (print .Name " ") $text }}`{{ .Name }}`{{ trimPrefix .Name $text }}{{ else }}{{ $text }}{{ end }}
 {{- end -}}
 

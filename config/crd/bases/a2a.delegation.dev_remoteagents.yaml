@@ -480,8 +480,9 @@ spec:
                       message-deduplication extension in the agent's card. If the card doesn't have that extension, the mode is None.
                     properties:
                       mode:
-                        description: mode is MessageID if replaying a message creates
-                          no second task. The operator then resends after a lost response.
+                        description: |-
+                          mode is MessageID if the agent creates no second task for a messageId that it already has. After a lost response,
+                          the operator then replays the message, which is safe. With None, it never replays.
                         enum:
                         - None
                         - MessageID
@@ -523,7 +524,7 @@ spec:
                         default: BestEffort
                         description: |-
                           mode specifies what the operator concludes if it finds no task. With Authoritative, the message never arrived,
-                          and the operator resends it. With BestEffort, the result is inconclusive, and the Delegation becomes Unknown.
+                          and the operator sends it again. With BestEffort, the result is inconclusive, and the Delegation becomes Unknown.
                           With None, the operator doesn't search.
                         enum:
                         - None
@@ -960,7 +961,9 @@ spec:
             description: status is what the operator has learned about the agent.
             properties:
               card:
-                description: card summarizes the agent's card.
+                description: |-
+                  card summarizes the agent's card.
+                  Informational.
                 properties:
                   interfaces:
                     description: interfaces are the endpoints that the card offers,
@@ -1190,8 +1193,9 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               deduplication:
-                description: deduplication is the effective guarantee, from the spec
-                  or the card.
+                description: |-
+                  deduplication is the effective guarantee, from the spec or the card.
+                  Informational.
                 properties:
                   mode:
                     description: mode is MessageID or None.
@@ -1218,7 +1222,9 @@ spec:
                 - source
                 type: object
               endpoint:
-                description: endpoint is the interface in use.
+                description: |-
+                  endpoint is the interface in use.
+                  Informational.
                 properties:
                   protocolBinding:
                     default: JSONRPC
@@ -1281,8 +1287,9 @@ spec:
                 format: date-time
                 type: string
               limitations:
-                description: limitations are the features that the agent is known
-                  to lack at this endpoint.
+                description: |-
+                  limitations are the features that the agent is known to lack at this endpoint.
+                  Informational.
                 items:
                   description: Limitation is a feature that an agent lacks.
                   properties:
@@ -1306,8 +1313,9 @@ spec:
                 - reason
                 x-kubernetes-list-type: map
               missingAccess:
-                description: missingAccess is set while the manager isn't allowed
-                  to read a Secret that the RemoteAgent references.
+                description: |-
+                  missingAccess is set while the manager isn't allowed to read a Secret that the RemoteAgent references.
+                  Informational.
                 properties:
                   secretName:
                     description: secretName is the Secret, in the RemoteAgent's namespace,

@@ -242,12 +242,13 @@ spec:
                         x-kubernetes-list-type: atomic
                       activeDeadlineSeconds:
                         description: |-
-                          activeDeadlineSeconds limits how long a task may work without interruption. It counts from status.startTime, stops
-                          while the task asks for input or credentials, and restarts from zero when a reply is sent or the task continues.
-                          At the deadline, the operator cancels the task. The Delegation is Failed when the agent has canceled the task, or
-                          if it still runs a minute later. spec.retry doesn't apply to that failure. The wait for the agent's response
-                          counts, but until the agent responds to a job, the task can be canceled only if the agent lists it.
-                          A reply can't have this field.
+                          activeDeadlineSeconds limits how long a task may work, so that a stuck task ends. By default there is no limit.
+                          At the deadline, the operator cancels the task, and waits at most a minute for it to stop. The Delegation is then
+                          Failed with the reason DeadlineExceeded, to which spec.retry doesn't apply. A reply can't have this field.
+
+                          The time counts from status.startTime. It stops while the task asks for input or credentials, and restarts from
+                          zero when a reply is sent or the task continues. It includes the wait for the agent's first response, during which
+                          the task can be canceled only if the agent lists it.
                         format: int64
                         maximum: 315360000
                         minimum: 1
@@ -308,10 +309,11 @@ spec:
                       deliveryDeadline:
                         default: 72h
                         description: |-
-                          deliveryDeadline is how long the operator tries to deliver the message. It counts from the Delegation's creation
-                          or from the start of a retry. It stops while an unsent job or its RemoteAgent is suspended, or while the job waits
-                          for an unfinished job, and restarts from zero when that wait ends.
+                          deliveryDeadline limits how long the operator tries to deliver the message, for example while the agent is down.
                           At the deadline, the Delegation becomes Undelivered, or Unknown if the agent may have the message.
+
+                          The time counts from the Delegation's creation, or from the start of a retry. It stops while an unsent job or its
+                          RemoteAgent is suspended, or while the job waits for an unfinished job, and then restarts from zero.
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
@@ -864,8 +866,9 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               nextLocalTime:
-                description: nextLocalTime is nextScheduleTime in the schedule's time
-                  zone, such as 2026-12-24T02:30:00+01:00.
+                description: |-
+                  nextLocalTime is nextScheduleTime in the schedule's time zone, such as 2026-12-24T02:30:00+01:00.
+                  Informational.
                 maxLength: 64
                 type: string
               nextScheduleTime:
