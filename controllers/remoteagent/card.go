@@ -190,7 +190,7 @@ func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 	problem := &record.Report{
 		Reason:  v1alpha1.ReasonAgentUnreachable,
 		Summary: "card unavailable",
-		Message: textutil.CleanLine(err.Error()) + "; retrying",
+		Message: textutil.CleanLine(err.Error()) + "; trying again",
 	}
 	if errors.Is(err, agentclient.ErrCardInvalid) {
 		problem.Reason = v1alpha1.ReasonWrongEndpoint

@@ -67,7 +67,7 @@ The command asks before it lets existing credentials go to another host.`,
 		"all other `NAMESPACES` that may use the agent")
 	markFlagClearable(f, "share-with")
 	markFlagsRepeatable(f, "share-with")
-	f.Func("deduplicates-for", "the `DURATION` for which the agent remembers a messageId; the operator then resends "+
+	f.Func("deduplicates-for", "the `DURATION` for which the agent remembers a messageId; the operator then replays "+
 		"after a lost response, which repeats work if the agent doesn't deduplicate", func(text string) (err error) {
 		s.retention, err = parseAge(text)
 		return err

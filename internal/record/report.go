@@ -85,7 +85,7 @@ func (c Changes) RecoveredEvent(status *v1alpha1.DelegationStatus) *Event {
 	var message string
 	switch c.RecoveredBy {
 	case v1alpha1.RecoveredByReplay:
-		message = "the message was resent, and the agent returned the outcome of the earlier attempt"
+		message = "the message was replayed, and the agent returned the outcome of the earlier attempt"
 	case v1alpha1.RecoveredByLookup:
 		message = "the message was found among the agent's tasks"
 		if status.Delivery.FirstAttemptTime == nil {

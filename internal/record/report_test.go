@@ -115,7 +115,7 @@ func TestRecoveredEvent(t *testing.T) {
 		},
 		"names the task that a replay returned": {
 			recoveredBy: v1alpha1.RecoveredByReplay,
-			want:        "the message was resent, and the agent returned the outcome of the earlier attempt: task t-5a",
+			want:        "the message was replayed, and the agent returned the outcome of the earlier attempt: task t-5a",
 		},
 	}
 

@@ -35,6 +35,7 @@ var responseCauses = map[Code]string{
 	CodeInvalidResponse:   "invalid response",
 	CodeRedirected:        "request redirected",
 	CodeRelayedError:      "error relayed from another agent",
+	CodeServerError:       "error from the agent",
 	CodeReplayRefused:     "replay refused",
 	CodeReplayUnresolved:  "outcome lost by the agent",
 }

@@ -207,7 +207,7 @@ func isDone(state v1alpha1.TaskState) bool {
 	return state == v1alpha1.TaskStateCompleted || state.Interrupted()
 }
 
-// assessResentReply compares a task before and after a resent reply. The history alone proves nothing: some SDKs
+// assessResentReply compares a task before and after a replayed reply. The history alone proves nothing: some SDKs
 // store a messageId once, and run it twice. after is nil if the task kept working.
 func assessResentReply(messageID string, before *wire.Task, again wire.Result, after *wire.Task) finding {
 	shown := countInHistory(after, messageID)
@@ -215,15 +215,15 @@ func assessResentReply(messageID string, before *wire.Task, again wire.Result, a
 
 	switch {
 	case again.Outcome == wire.Refused:
-		return finding{no, "the agent refused a resent reply instead of recognizing it: " + screen.CallResult(again)}
+		return finding{no, "the agent refused a replayed reply instead of recognizing it: " + screen.CallResult(again)}
 	case again.Outcome != wire.Accepted:
-		return finding{unclear, "there was no usable response to the resent reply: " + screen.CallResult(again)}
+		return finding{unclear, "there was no usable response to the replayed reply: " + screen.CallResult(again)}
 	case after == nil:
-		return finding{unclear, "the task couldn't be compared after the reply was resent"}
+		return finding{unclear, "the task couldn't be compared after the reply was replayed"}
 	case storedAgain, after.State != before.State, after.Message != before.Message:
-		return finding{no, "the task treated the resent reply as a new one"}
+		return finding{no, "the task treated the replayed reply as a new one"}
 	case shown == 0, after.MessageID != before.MessageID:
-		return finding{unclear, "the task doesn't show whether it treated the resent reply as a new one"}
+		return finding{unclear, "the task doesn't show whether it treated the replayed reply as a new one"}
 	}
-	return finding{yes, "the resent reply was accepted and had no effect"}
+	return finding{yes, "the replayed reply was accepted and had no effect"}
 }

@@ -68,7 +68,7 @@ func (t *Trial) replyTwice(ctx context.Context, asking *wire.Task) finding {
 	before := t.awaitPause(ctx, asking.ID)
 	isCopyHarmless := before != nil && (before.State.Terminal() || asksInPlainText(before))
 	if !isCopyHarmless {
-		return finding{unclear, "the reply wasn't resent, since the task neither ended nor asked again in plain text"}
+		return finding{unclear, "the reply wasn't replayed, since the task neither ended nor asked again in plain text"}
 	}
 
 	again := t.send(ctx, to, replyText)

@@ -45,9 +45,9 @@ func (v *Verdict) Summary(prompt state.Prompt, questionText string) string {
 func (v *Verdict) recovery() string {
 	switch {
 	case v.settings.resends && v.repeatsWork():
-		return "the operator resends the message, which may repeat the work"
+		return "the operator replays the message, but this agent may repeat the work"
 	case v.settings.resends:
-		return "the operator resends the message, and relies on the agent to deduplicate it"
+		return "the operator replays the message, and relies on the agent to deduplicate it"
 	case v.recoversByContext():
 		return "the operator tries to find the task by its context, and asks you if that fails"
 	case v.trustsIncompleteListing():
@@ -55,7 +55,7 @@ func (v *Verdict) recovery() string {
 	case v.settings.lookup == v1alpha1.LookupNone, assessLookup(v.evidence).answer == no:
 		return "the operator asks you: the job becomes Unknown"
 	case v.settings.lookup == v1alpha1.LookupAuthoritative:
-		return "the operator looks the task up, and resends the message if there is none"
+		return "the operator looks the task up, and sends the message again if there is none"
 	}
 	return "the operator tries to look the task up, and asks you if that fails"
 }
@@ -82,7 +82,7 @@ func (v *Verdict) reason() string {
 	case first == unclear:
 		return "This trial doesn't show whether the agent deduplicates."
 	case v.replies.answer == no:
-		return "The agent deduplicates first messages, but a resent reply could answer its next question."
+		return "The agent deduplicates first messages, but a replayed reply could answer its next question."
 	case v.replies.answer == unclear:
 		return "The agent deduplicates first messages. This trial doesn't show that for replies."
 	}
@@ -104,13 +104,13 @@ func (v *Verdict) nextStep(prompt state.Prompt, questionText string) string {
 		return "set spec.contract.taskLookup.mode to BestEffort, unless the agent's owner confirms that tasks are " +
 			"only listed late."
 	case v.repeatsWork():
-		return "to let the operator resend, " + adviseDeduplication(v.agent)
+		return "to let the operator replay, " + adviseDeduplication(v.agent)
 	case isPromisedByCard(v.agent):
 		return "send a job. The contract needs no change, because the card promises deduplication."
 	case v.agent.Spec.Contract.Deduplication != nil && !v.settings.resends:
 		return "if the agent now deduplicates, remove spec.contract.deduplication, which overrides its card, and probe again."
 	case v.respondsWithoutTask() && !v.settings.resends:
-		return "to let the operator resend, " + adviseDeduplication(v.agent)
+		return "to let the operator replay, " + adviseDeduplication(v.agent)
 	case assessDeduplication(v.evidence).answer == unclear:
 		return "ask the agent's owner whether it deduplicates by messageId. If so, record that: " + recordPromise
 	case v.settings.resends:

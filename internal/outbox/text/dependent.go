@@ -249,6 +249,6 @@ var (
 		reason:  v1alpha1.ReasonAgentBusy,
 		phase:   v1alpha1.PhasePending,
 		summary: "task busy",
-		message: "the task isn't accepting messages right now ({code}). The operator will resend the reply",
+		message: "the task isn't accepting messages right now ({code}). The operator will try again",
 	}
 )

@@ -11,14 +11,14 @@ var (
 		reason:  v1alpha1.ReasonAgentUnreachable,
 		phase:   v1alpha1.PhaseSending,
 		summary: "{cause}",
-		message: "{cause}: the message did not reach the agent ({error}). The operator will resend it",
+		message: "{cause}: the message did not reach the agent ({error}). The operator will try again",
 	}
 
 	NotReachedURL = Template{
 		reason:  v1alpha1.ReasonAgentUnreachable,
 		phase:   v1alpha1.PhaseSending,
 		summary: "{cause}",
-		message: "{cause}: the message did not reach the agent ({error}). The operator will resend it. " +
+		message: "{cause}: the message did not reach the agent ({error}). The operator will try again. " +
 			checkAgentAdvice,
 	}
 
@@ -123,7 +123,7 @@ var (
 		phase:    v1alpha1.PhaseSending,
 		waitsFor: v1alpha1.WaitsForAgent,
 		summary:  "awaiting the response",
-		message:  "the agent is still processing an earlier attempt. The operator will resend the message",
+		message:  "the agent is still processing an earlier attempt. The operator will replay the message",
 	}
 
 	HeldResponse = Template{
@@ -195,22 +195,22 @@ var (
 		phase:   v1alpha1.PhaseSending,
 		summary: "outcome lost by the agent; recovering",
 		message: "the agent received the message, but doesn't know its outcome. " +
-			"The operator will look it up if possible, and won't resend it",
+			"The operator will look it up if possible, and won't replay it",
 	}
 
 	ReplayRefused = Template{
 		reason:  v1alpha1.ReasonRecovering,
 		phase:   v1alpha1.PhaseSending,
 		summary: "replay refused; recovering",
-		message: "replay refused: the agent refused the resent message ({error}), but may have accepted an earlier " +
+		message: "replay refused: the agent refused the replayed message ({error}), but may have accepted an earlier " +
 			"attempt. The operator will look it up if possible",
 	}
 
 	NeverArrived = Template{
 		reason:  v1alpha1.ReasonRecovering,
 		phase:   v1alpha1.PhaseSending,
-		summary: "never accepted; resending",
-		message: "the agent never accepted the message. The operator will resend it",
+		summary: "never accepted; trying again",
+		message: "the agent never accepted the message. The operator will try again",
 	}
 
 	LookupFailed = Template{
@@ -272,7 +272,7 @@ var (
 		reason:  v1alpha1.ReasonOutcomeUnknown,
 		phase:   v1alpha1.PhaseUnknown,
 		summary: "{cause}; the agent may have the reply",
-		message: "{cause}: the agent may have the reply. The question is closed, so {message} won't be resent. " +
+		message: "{cause}: the agent may have the reply. The question is closed, so {message} won't be sent again. " +
 			"No other reply is sent to the task until you decide",
 	}
 

@@ -117,14 +117,14 @@ func DescribeLostResponse(ra *v1alpha1.RemoteAgent) string {
 	case d == nil || ra.Status.Endpoint == nil:
 		return ""
 	case meta.IsStatusConditionFalse(ra.Status.Conditions, v1alpha1.ConditionContractHonored):
-		return "the operator resends the message, although the agent has created duplicate tasks before"
+		return "the operator replays the message, although the agent has created duplicate tasks before"
 	case d.Mode == v1alpha1.DeduplicationMessageID && d.Retention != nil:
-		return "the operator resends the message, and the agent deduplicates it for " +
+		return "the operator replays the message, and the agent deduplicates it for " +
 			duration.HumanDuration(d.Retention.Duration)
 	case lookup == v1alpha1.LookupNone, ra.Status.HasLimitation(v1alpha1.LimitationNoTaskListing):
 		return "the operator asks you: the job becomes Unknown"
 	case lookup == v1alpha1.LookupAuthoritative:
-		return "the operator looks the task up, and resends the message if there is none"
+		return "the operator looks the task up, and sends the message again if there is none"
 	}
 
 	return "the operator tries to look the task up; failing that, it asks you"

@@ -56,7 +56,7 @@ func rawTimeline(d *v1alpha1.Delegation) []Event {
 
 	if state.HasInheritedResolution(d) {
 		events = append(events, Event{d.CreationTimestamp.Time, "decided", "the deleted job had been marked as done"})
-		return append(events, endEvents(d, state.Label(d))...)
+		return append(events, endEvents(d, describeOutcome(d))...)
 	}
 	if state.IsOverruled(d) {
 		events = append(events, endEvents(d, string(v1alpha1.PhaseFailed))...)
@@ -66,11 +66,21 @@ func rawTimeline(d *v1alpha1.Delegation) []Event {
 	if resolution := status.Delivery.Resolution; resolution != nil {
 		events = insertByTime(events, resolutionEvent(resolution))
 	}
-	return append(events, endEvents(d, state.Label(d))...)
+	return append(events, endEvents(d, describeOutcome(d))...)
 }
 
 func resolutionEvent(resolution *v1alpha1.ResolutionStatus) Event {
 	return Event{resolution.Time.Time, "decided", describeResolution(resolution)}
+}
+
+// describeOutcome returns the phase, together with the reason if lists show that in its place.
+func describeOutcome(d *v1alpha1.Delegation) string {
+	phase := state.Phase(d)
+	if label := state.Label(d); label != phase {
+		return phase + " (" + label + ")"
+	}
+
+	return phase
 }
 
 // endEvents returns the end of a finished Delegation.
@@ -159,6 +169,14 @@ func byAuthor(author string) string {
 
 func userName(author string) string { return cmp.Or(author, "an unnamed user") }
 
+// recoveries explains each value of status.recoveredBy.
+var recoveries = map[v1alpha1.Recovery]string{
+	v1alpha1.RecoveredByReplay:     "deduplicated by the agent",
+	v1alpha1.RecoveredByLookup:     "found among the agent's tasks",
+	v1alpha1.RecoveredByResolution: "task adopted by a user",
+	v1alpha1.RecoveredByReceipt:    "already sent by a deleted job",
+}
+
 // describeDelivery explains how the message reached the agent if the first attempt wasn't enough.
 func describeDelivery(d *v1alpha1.Delegation) string {
 	var facts []string
@@ -166,8 +184,8 @@ func describeDelivery(d *v1alpha1.Delegation) string {
 		facts = append(facts, fmt.Sprintf("%d attempts", d.Status.Attempts))
 	}
 
-	if d.Status.RecoveredBy != "" {
-		facts = append(facts, "recovered by "+string(d.Status.RecoveredBy))
+	if recovery, ok := recoveries[d.Status.RecoveredBy]; ok {
+		facts = append(facts, recovery)
 	}
 
 	return strings.Join(append(facts, TaskWarnings(d)...), ", ")
