@@ -38,7 +38,7 @@ func TestReplyWaitsForASentReplyWithoutAClaim(t *testing.T) {
 			},
 			wantWait: true,
 		},
-		"waits for a reply with a reattempt after a failed one": {
+		"waits for a reply with another attempt after a failed one": {
 			givenOther: func(other *world) {
 				journalReplyAttempt(other, defaultTaskID)
 				other.EditAttempt(func(attempt *record.Attempt) { attempt.Number = 2 })

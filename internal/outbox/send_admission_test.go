@@ -122,7 +122,7 @@ func TestSuspensionHoldsEveryAttemptAndNoLookup(t *testing.T) {
 	for name, suspend := range suspensions {
 		t.Run(name, func(t *testing.T) {
 			runCases(t, map[string]testCase{
-				"holds a reattempt back": {
+				"holds another attempt back": {
 					given: func(w *world) {
 						w.RecordAttempt(1, wire.NotSent)
 						w.SetClock(time.Hour)

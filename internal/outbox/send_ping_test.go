@@ -72,7 +72,7 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 			},
 			wantCall: wire.Ping,
 		},
-		"pings the agent before a reattempt": {
+		"pings the agent before another attempt": {
 			given: func(w *world) {
 				needPing(w)
 				w.RecordAttempt(1, wire.NotSent)
@@ -81,7 +81,7 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 			},
 			wantCall: wire.Ping,
 		},
-		"pings the agent before a reattempt after a 429": {
+		"pings the agent before another attempt after a 429": {
 			given: func(w *world) {
 				needPing(w)
 				w.RecordAttempt(1, wire.NotSent)

@@ -134,7 +134,7 @@ var endingScenarios = map[string]func(*world){
 
 		// The oracle checks that "publish" gets no attempt.
 	},
-	"suspended job gets no reattempt": func(w *world) {
+	"suspended job gets no further attempt": func(w *world) {
 		a := w.setUp(traits{})
 		a.refuseMessages(http.StatusTooManyRequests, time.Minute)
 		a.submit(books, script{Name: "pay", Work: time.Second})

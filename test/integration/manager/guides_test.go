@@ -220,7 +220,7 @@ var scaffolds = map[string]scaffold{
 		verify:        `kubectl delegation watch transfer`,
 		mostlyIdle:    true,
 	},
-	"Check whether resending is safe": {
+	"Check whether the agent deduplicates": {
 		setup: `finance-agent --listen 127.0.0.1:8102 --approval=false --dedup=false &>vendor.log &
 			kubectl delegation agent add vendor http://127.0.0.1:8102`,
 	},
