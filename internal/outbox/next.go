@@ -118,7 +118,7 @@ func (dec *decision) planAfterAttempt() Step {
 
 	switch dec.record.Delivery {
 	case record.NotAccepted:
-		return dec.planSend(nextAttempt)
+		return dec.planSend(subsequentAttempt)
 	case record.Unknown:
 		return dec.planResolution()
 	case record.Resending:

@@ -162,6 +162,18 @@ func TestAJobThatIsSafeToRepeat(t *testing.T) {
 			wantReason:  v1alpha1.ReasonRecovering,
 			wantMessage: []string{"the message will be sent again", "spec.safeToRepeat"},
 		},
+		"doesn't call its resend a replay": {
+			given: func(w *world) {
+				w.Delegation.Spec.SafeToRepeat = true
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.JournalAttempt(2)
+				w.RespondWithTask(wire.SendMessage, defaultTaskID, v1alpha1.TaskStateWorking)
+				w.Result.Attempt.Number = 2
+			},
+			wantPhase:       v1alpha1.PhaseWorking,
+			wantReason:      v1alpha1.ReasonWorking,
+			wantRecoveredBy: new(v1alpha1.RecoveredByResend),
+		},
 		"waits for a backoff": {
 			given: func(w *world) {
 				w.RecordAttempt(1, wire.Ambiguous)

@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file copies the latest attempt to a draft, with its acceptance or its refusal.
@@ -66,10 +67,19 @@ func (dec *decision) newAcceptanceDraft(result *CallResult) *statusDraft {
 	case resolution != nil && resolution.Attempt > dec.retry.EarlierAttempts:
 		draft.RecoveredBy = v1alpha1.RecoveredByResolution
 	case dec.followsAttemptInDoubt(result):
-		draft.RecoveredBy = v1alpha1.RecoveredByReplay
+		draft.RecoveredBy = dec.replayOrResend(result.Attempt)
 	}
 
 	return draft
+}
+
+// replayOrResend names an attempt that has followed one in doubt. A resend may have started a second task.
+func (dec *decision) replayOrResend(attempt record.Attempt) v1alpha1.Recovery {
+	wasDeduplicated := attempt.Started.Before(attempt.Contract.DeduplicatedUntil)
+	if dec.mayRepeatWork() && !wasDeduplicated {
+		return v1alpha1.RecoveredByResend
+	}
+	return v1alpha1.RecoveredByReplay
 }
 
 // markAccepted marks the delivery as accepted in the draft.

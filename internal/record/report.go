@@ -80,12 +80,14 @@ func Compare(old, next *v1alpha1.DelegationStatus) Changes {
 	return changes
 }
 
-// RecoveredEvent returns the Event for a task that was recovered by a replay, a lookup or a receipt, or nil.
+// RecoveredEvent returns the Event for a task that was recovered without a user, or nil.
 func (c Changes) RecoveredEvent(status *v1alpha1.DelegationStatus) *Event {
 	var message string
 	switch c.RecoveredBy {
 	case v1alpha1.RecoveredByReplay:
 		message = "the message was replayed, and the agent returned the outcome of the earlier attempt"
+	case v1alpha1.RecoveredByResend:
+		message = "the message was resent, as spec.safeToRepeat allows, so the work may have been done twice"
 	case v1alpha1.RecoveredByLookup:
 		message = "the message was found among the agent's tasks"
 		if status.Delivery.FirstAttemptTime == nil {

@@ -172,8 +172,9 @@ func userName(author string) string { return cmp.Or(author, "an unnamed user") }
 // recoveries explains each value of status.recoveredBy.
 var recoveries = map[v1alpha1.Recovery]string{
 	v1alpha1.RecoveredByReplay:     "deduplicated by the agent",
+	v1alpha1.RecoveredByResend:     "resent, so the work may have been done twice",
 	v1alpha1.RecoveredByLookup:     "found among the agent's tasks",
-	v1alpha1.RecoveredByResolution: "task adopted by a user",
+	v1alpha1.RecoveredByResolution: "resolved by a user",
 	v1alpha1.RecoveredByReceipt:    "already sent by a deleted job",
 }
 

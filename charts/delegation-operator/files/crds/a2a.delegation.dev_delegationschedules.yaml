@@ -324,7 +324,7 @@ spec:
                       expect:
                         description: |-
                           expect names the evidence of the job's work. If the agent reports success without it, the job is Failed with the
-                          reason ExpectationNotMet. The work may have been done then, so retry doesn't apply.
+                          reason ExpectationNotMet. The work may have been done then, so spec.retry never applies.
                           If the task fails and an expected tool may have been called, the reason is FailedAfterWork.
                           It is limited to 8 KiB. Changing it doesn't affect a Delegation that has failed. It can't be added or changed once
                           the job is Completed, unless a user has marked the job as done.
@@ -649,8 +649,8 @@ spec:
                         description: |-
                           safeToRepeat declares that the job may run more than once, because its tools only read or have idempotency keys.
                           The operator then resends a message whose outcome it can't determine, up to five times, instead of asking a user.
-                          It also lets retry repeat a task that the agent has lost, or that has failed after its work, even if that work is
-                          known to have succeeded. A reply can't have this field.
+                          It also lets spec.retry repeat a task that the agent has lost, or that has failed after its work, even if that work
+                          is known to have succeeded. It doesn't replace retryRequest.force. A reply can't have this field.
                         type: boolean
                       suspend:
                         description: |-
