@@ -190,6 +190,16 @@ var removedRules = []struct {
 	},
 	{
 		removal: defects.Defect{
+			Name:      "the status says whether a retry needs force",
+			File:      "../status.go",
+			Function:  "setRetryNeedsForce",
+			Statement: "return",
+		},
+		firstSeed:  8,
+		wantBroken: promiseTruth,
+	},
+	{
+		removal: defects.Defect{
 			Name:      "a missing history proves nothing",
 			File:      "../task_verdict.go",
 			Function:  "provesNoCall",
