@@ -122,7 +122,7 @@ func TestOnlyItsAuthorChangesAReply(t *testing.T) {
 		"ben can't set a first messageId":       refused(change(ben, active, `{"messageId":"m-1"}`), refusal+"messageId"),
 		"ben can't set a first contextId":       refused(change(ben, active, `{"contextId":"c-1"}`), refusal+"contextId"),
 		"ben can't extend the deadline":         refused(change(ben, active, `{"deliveryDeadline":"100h"}`), refusal+"deliveryDeadline"),
-		"ben can't add a change to a cancel":    refused(change(ben, active, `{"deliveryDeadline":"1h","cancel":true}`), refusal+"deliveryDeadline"),
+		"ben can't add a change to a cancel":    refused(change(ben, active, `{"contextId":"c-1","cancel":true}`), refusal+"contextId"),
 		"ben can't set a job's first messageId": refused(change(ben, job, `{"messageId":"m-1"}`), refusal+"messageId"),
 
 		"ben writes equivalent values":  allowed(change(ben, active, `{"deliveryDeadline":"72h0m0s","cancel":false,"safeToRepeat":null}`)),
