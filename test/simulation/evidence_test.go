@@ -101,7 +101,9 @@ func (t *task) isRejectedByFramework() bool {
 
 // hasToolError reports whether the tool "pay" returns an error. It has to if it declines for a job that expects only its name.
 func (t *task) hasToolError() bool {
-	return (t.willFail && t.ToolFault == toolErrs) || (t.pretends && t.Evidence == nameEvidence)
+	errsAfterPayment := t.willFail && t.ToolFault == toolErrs
+	declinesByError := t.pretends && t.Evidence == nameEvidence
+	return errsAfterPayment || declinesByError
 }
 
 // hasRunToolAt reports whether the tool "pay" has run for a task, even if it has declined to pay.
