@@ -89,6 +89,7 @@ linters:
           files:
           - "**/internal/outbox/**"
           - "**/internal/record/**"
+          - "!**/internal/outbox/caller/**"
           - "!$test"
           allow:
           - $gostd
@@ -154,9 +155,10 @@ linters:
           - "!$test"
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: wire and egress import only the API}
-        schedule-and-expect-are-pure:
+        caller-expect-and-schedule-are-pure:
           list-mode: lax
           files:
+          - "**/internal/outbox/caller/*.go"
           - "**/internal/expect/*.go"
           - "**/internal/schedule/*.go"
           - "!$test"

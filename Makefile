@@ -197,7 +197,7 @@ simulate-schedules:
 simulate-scenarios:
 	go test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$' ./test/simulation -seed=$(SIMULATION_SEED) -seeds=10
 simulate-decision:
-	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -cpu=1 -run 'TestSimulation$$' ./internal/outbox/simulation -seed=$(SIMULATION_SEED) -schedules=60000
+	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -cpu=1 -v -run 'TestSimulation$$' ./internal/outbox/simulation -seed=$(SIMULATION_SEED) -schedules=60000
 
 .PHONY: test-defects
 test-defects: ## Plant one defect after the other in the source, and require a simulation to find it.

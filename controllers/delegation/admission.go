@@ -80,7 +80,7 @@ func (w *queueWait) observe(limit record.Limit, now time.Time) {
 }
 
 // informQueue passes the result of a call to the agent's queue, which may hold the namespace's jobs back as a result.
-func (r *Reconciler) informQueue(rc *reconciliation, result *outbox.CallResult) {
+func (r *Reconciler) informQueue(rc *reconciliation, result *outbox.CallResult, hasFailedBefore bool) {
 	queue := &r.Budgets.Admission
 	job := admission.JobOf(rc.delegation)
 
@@ -102,8 +102,8 @@ func (r *Reconciler) informQueue(rc *reconciliation, result *outbox.CallResult) 
 		rc.agent.ToleratePing(rc.ping)
 		queue.RecordAcceptance(job)
 	case result.Operation == wire.SendMessage && result.IsFailedAttempt():
-		queue.RecordFailure(job, rc.state.failures.Count == 0)
-	case result.Operation == wire.ListTasks && result.Task != nil && rc.state.failures.Count > 0:
+		queue.RecordFailure(job, !hasFailedBefore)
+	case result.Operation == wire.ListTasks && result.Task != nil && hasFailedBefore:
 		queue.RecordAcceptance(job) // only the response was lost
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -55,7 +56,7 @@ func (r *Reconciler) auditSentReply(rc *reconciliation) {
 		details = []any{"inheritedRequestMetadata", string(content)}
 	}
 
-	r.auditReply(rc, rc.unfinishedJob(), "Sent", details...)
+	r.auditReply(rc, caller.UnfinishedJob(rc.related.Targets), "Sent", details...)
 }
 
 // auditReply logs a reply to a job, which is nil if it doesn't exist. Neither object may be trimmed. The outcome is
@@ -115,9 +116,9 @@ func (r *Reconciler) auditUnsentReply(ctx context.Context, rc *reconciliation, r
 	}
 	rc.delegation = reply
 
-	jobFinished := rc.related.Job != nil && rc.unfinishedJob() == nil
+	jobFinished := rc.related.Job != nil && caller.UnfinishedJob(rc.related.Targets) == nil
 	if !jobFinished {
-		r.auditReply(rc, rc.unfinishedJob(), string(reason))
+		r.auditReply(rc, caller.UnfinishedJob(rc.related.Targets), string(reason))
 		return nil
 	}
 
@@ -131,16 +132,6 @@ func (r *Reconciler) auditUnsentReply(ctx context.Context, rc *reconciliation, r
 		r.auditReply(rc, job, string(reason))
 		return nil
 	})
-}
-
-// unfinishedJob returns the job that the Delegation replies to, or nil if that job is missing or record.Done.
-func (rc *reconciliation) unfinishedJob() *v1alpha1.Delegation {
-	job := rc.related.Job
-	if job == nil || job.Record == nil {
-		return nil
-	}
-
-	return job.Record.Delegation
 }
 
 // auditRetryRequest logs a retry if spec.retryRequest has asked for it.

@@ -26,6 +26,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/fixtures"
 )
@@ -64,7 +65,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 					Result:  wire.Result{Outcome: wire.Accepted, Task: &wire.Task{ID: "task-1"}},
 				}
 				state := c.ensureState(client.ObjectKeyFromObject(d), d.UID)
-				state.calls.Add(outbox.CallKey{Operation: wire.SendMessage}, late, time.Now())
+				state.AddResult(outbox.Call{Operation: wire.SendMessage}, late, time.Now())
 			},
 			wantChange: func(d *v1alpha1.Delegation) {
 				d.Status.Delivery.Duplicates = append(d.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{
@@ -268,7 +269,7 @@ func TestStrippingKeepsTheContextKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			if diff := cmp.Diff(contextKeys(d), contextKeys(stripped.(*v1alpha1.Delegation))); diff != "" {
+			if diff := cmp.Diff(caller.ContextKeys(d), caller.ContextKeys(stripped.(*v1alpha1.Delegation))); diff != "" {
 				t.Errorf("the context keys differ (-whole +stripped):\n%s", diff)
 			}
 		})

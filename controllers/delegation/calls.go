@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -36,14 +37,14 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 		return err
 	}
 
-	rc.state.calls.Add(call.Key(), result, r.Clock.Now())
-	if !rc.state.calls.HasPayload() {
+	hasFailedBefore := rc.state.Failures.Count > 0
+	rc.state.AddResult(call, result, r.Clock.Now())
+	if !rc.state.Calls.HasPayload() {
 		rc.permits.releaseResponseMemory() // nothing of the response is left to store
 	}
-	r.informQueue(rc, result)
+	r.informQueue(rc, result, hasFailedBefore)
 	rc.agent.RecordHealth(call.Operation, result.Result) // after informQueue, which records an outage that a ping shows
-	rc.state.failures.Observe(result)
-	rc.admission = outbox.AdmissionUnknown // a breaker may have opened during the call
+	rc.admission = outbox.AdmissionUnknown               // a breaker may have opened during the call
 	logCall(ctx, rc.delegation, result)
 
 	if rc.outdated {
@@ -166,15 +167,8 @@ func cancelTask(ctx context.Context, agent *agentclient.Client, task outbox.Task
 	defer cancel()
 
 	polled := task.Check(agent.GetTask(pollCtx, id))
-	if polled.Outcome == wire.Absent {
-		return polled // the agent may have given the id to another task
-	}
-
-	// An agent that cancels a finished task would drop its results; see TestTaskThatHasEndedIsNotCanceled.
-	if polled.Task != nil && polled.Task.State.Terminal() {
-		polled.Outcome = wire.Refused
-		polled.Code = wire.CodeTaskNotCancelable
-		return polled
+	if result, skip := caller.SkipCancel(polled); skip {
+		return result
 	}
 
 	return task.Check(agent.CancelTask(ctx, id))
@@ -183,7 +177,7 @@ func cancelTask(ctx context.Context, agent *agentclient.Client, task outbox.Task
 // confirmDecision returns errDecideAgain if the decision to make a call may be outdated after the wait for its permits.
 func (r *Reconciler) confirmDecision(ctx context.Context, rc *reconciliation, call outbox.Call) error {
 	now := r.Clock.Now()
-	if !call.Until.IsZero() && !now.Before(call.Until) {
+	if caller.HasExpired(call, now) {
 		return errDecideAgain
 	}
 	if call.Operation != wire.SendMessage {

@@ -3,7 +3,7 @@
 
 // Package delegation implements the Delegation controller. It loads a Delegation's state, asks [outbox.Next] for the
 // next step, performs that step, and repeats until the step is to wait. All decisions are made in package outbox, and
-// all I/O happens here.
+// all I/O happens here. What a step needs besides I/O is in package caller.
 //
 // Start with [Reconciler.Reconcile].
 package delegation
@@ -33,6 +33,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/telemetry"
@@ -188,12 +189,12 @@ func (r *Reconciler) decide(ctx context.Context, rc *reconciliation) outbox.Step
 	// Tracking comes before the decision reads the clock, because it may make a poll due now.
 	var jobsQueued bool
 	var nextPoll time.Time
-	if d := rc.delegation; needsPolls(d) {
+	if d := rc.delegation; caller.NeedsPolls(d) {
 		jobsQueued = r.Budgets.Admission.AwaitsTasks(d.AgentKey())
 		nextPoll = rc.agent.TrackTask(d, jobsQueued, r.isReplySending(rc))
 	}
 
-	rc.gatherEvidence()
+	rc.state.GatherEvidence(rc.delegation, rc.related.Targets)
 
 	input := r.decisionInput(rc)
 	input.JobsQueued = jobsQueued
@@ -207,7 +208,7 @@ func (r *Reconciler) decide(ctx context.Context, rc *reconciliation) outbox.Step
 
 // decideFromSummary returns the next step for a finished Delegation, of which the cache keeps only a summary.
 func (r *Reconciler) decideFromSummary(rc *reconciliation) outbox.Step {
-	if rc.state.calls.HasPayload() {
+	if rc.state.Calls.HasPayload() {
 		return outbox.ReadObject{} // the response may reveal a duplicate task
 	}
 
@@ -218,37 +219,24 @@ func (r *Reconciler) decisionInput(rc *reconciliation) outbox.State {
 	related := rc.related
 	related.ReplySending = r.isReplySending(rc)
 
-	return outbox.State{
-		Now:            r.Clock.Now(),
-		Self:           r.Self,
-		Started:        r.Started,
-		Delegation:     rc.delegation,
-		Agent:          outbox.Agent{Profile: rc.agent.Profile, Problem: rc.agent.Problem},
-		Related:        related,
-		Body:           rc.body(),
-		Calls:          rc.state.calls,
-		Admission:      rc.admission,
-		Outage:         rc.agent.HasOutage(),
-		Failures:       rc.state.failures,
-		LastTaskUpdate: rc.state.lastTaskUpdate,
-		DeletionSeen:   rc.state.deletionSeen,
-		Queue:          rc.queueWait(),
-		WasQueued:      rc.state.wasQueued,
-		LastStop:       r.lastStop(rc.delegation),
-	}
+	return rc.state.Recall(outbox.State{
+		Now:        r.Clock.Now(),
+		Self:       r.Self,
+		Started:    r.Started,
+		Delegation: rc.delegation,
+		Agent:      outbox.Agent{Profile: rc.agent.Profile, Problem: rc.agent.Problem},
+		Related:    related,
+		Body:       rc.body(),
+		Admission:  rc.admission,
+		Outage:     rc.agent.HasOutage(),
+		Queue:      rc.queueWait(),
+		WasQueued:  rc.state.wasQueued,
+		LastStop:   r.lastStop(rc.delegation),
+	})
 }
 
 func (r *Reconciler) isReplySending(rc *reconciliation) bool {
 	return rc.related.ClaimingReply != nil && r.isSending(rc.related.ClaimingReply)
-}
-
-// needsPolls reports whether d has a task that is unfinished, or whose results aren't stored yet.
-func needsPolls(d *v1alpha1.Delegation) bool {
-	if d.Status.TaskID == "" || d.Status.Phase.Finished() {
-		return false
-	}
-
-	return !d.Status.State.Terminal() || record.IsStoring(d)
 }
 
 // requeueForWait performs a Wait step. It updates the poll schedule, drops the state of a finished Delegation, and
@@ -265,7 +253,7 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 	}
 
 	agentUnusable := rc.agent.Problem != nil && !rc.agent.Problem.Transient
-	taskEnded := d.Status.State.Terminal() && !needsPolls(d)
+	taskEnded := d.Status.State.Terminal() && !caller.NeedsPolls(d)
 	if agentUnusable || taskEnded || record.IsFinished(d) {
 		r.Agents.Polls.Forget(d.UID)
 	}
@@ -316,7 +304,7 @@ func (r *Reconciler) requeueForCall(rc *reconciliation, limit record.Limit, unti
 // conclude converts the outcome of runSteps into the result of Reconcile.
 func (r *Reconciler) conclude(rc *reconciliation, result ctrl.Result, err error) (ctrl.Result, error) {
 	if err == nil {
-		rc.state.unwrittenSince = time.Time{}
+		rc.state.UnwrittenSince = time.Time{}
 		return result, nil
 	}
 	if rc.delegation == nil {

@@ -200,13 +200,7 @@ func (rc *reconciliation) body() outbox.Body {
 		return body
 	}
 
-	if rc.state.unwrittenResponse() != nil {
-		body := *rc.state.sentBody
-		body.Released = true
-		return body
-	}
-
-	return outbox.Body{NotBuilt: true}
+	return rc.state.UnbuiltBody()
 }
 
 // hasCurrentMessage reports whether this reconcile has built the message, and its ids haven't changed since.

@@ -73,12 +73,12 @@ func (r *Reconciler) release(rc *reconciliation) {
 		r.releaseContext(rc.state)
 	}
 
-	if rc.state.keepsResponse() {
-		rc.state.calls.DropSnapshots()
+	keepsResponse := rc.state.EndReconcile()
+	if keepsResponse {
 		r.keptResponses.Store(rc.name, struct{}{})
 		return
 	}
-	rc.state.dropResponses()
+	rc.state.sending.Store(false)
 	r.Budgets.ReleaseUnwritten(rc.name)
 }
 

@@ -97,12 +97,12 @@ func (rc *reconciliation) extendDeletionTimeout(now time.Time) {
 
 	// Repeated requests to an agent that is down would otherwise keep extending each other's timeouts.
 	cancel := outbox.CallKey{Operation: wire.CancelTask, TaskID: rc.delegation.Status.TaskID}
-	if rc.state.calls[cancel] != nil {
+	if rc.state.Calls[cancel] != nil {
 		return
 	}
 
 	if rc.agent.Client != nil && rc.rateLimit().IsExhausted() {
-		rc.state.deletionSeen = rc.state.deletionSeen.Add(now.Sub(queued))
+		rc.state.DeletionSeen = rc.state.DeletionSeen.Add(now.Sub(queued))
 	}
 }
 

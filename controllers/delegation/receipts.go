@@ -11,7 +11,6 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
@@ -19,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -72,9 +72,7 @@ func (r *Reconciler) loadReceiptWithoutEndpoint(ctx context.Context, rc *reconci
 // resumeFromReceipt performs a ResumeFromReceipt step. The patch conflicts if the job has changed since the decision.
 func (r *Reconciler) resumeFromReceipt(ctx context.Context, rc *reconciliation, step outbox.ResumeFromReceipt) error {
 	d := rc.delegation.DeepCopy()
-	d.Spec.Attempted = true
-	controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
-	if err := record.SetJournal(d, step.Journal); err != nil {
+	if err := caller.ApplyReceipt(d, step); err != nil {
 		return err
 	}
 
@@ -83,7 +81,7 @@ func (r *Reconciler) resumeFromReceipt(ctx context.Context, rc *reconciliation, 
 		return err
 	}
 
-	rc.state.calls = outbox.Calls{}
+	rc.state.Calls = nil
 	return r.load(ctx, rc)
 }
 

@@ -10,10 +10,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
-	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -22,19 +20,8 @@ import (
 type delegationState struct {
 	uid types.UID
 
-	// calls holds the results of the calls to the agent.
-	calls outbox.Calls
-	// retry is the number of the retry that calls belongs to.
-	retry int32
-	// sentBody describes the message of the last attempt, for comparison with the response.
-	sentBody *outbox.Body
-	// unwrittenSince is when a reconcile first ended without having written the response, or zero if none is waiting.
-	unwrittenSince time.Time
-	// failures summarizes the failed attempts of the message.
-	failures outbox.Failures
+	caller.Memory
 
-	// lastTaskUpdate is when this process last wrote a change of the task's state or state message.
-	lastTaskUpdate time.Time
 	// queue is the wait of a new or Pending Delegation for a limit, or the zero value.
 	queue queueWait
 	// wasQueued is true if the Delegation has ever waited for a limit.
@@ -45,8 +32,6 @@ type delegationState struct {
 	rateLimitAgent types.UID
 	// requestGap carries the Gap of rateLimit from one reconcile to the next.
 	requestGap time.Duration
-	// deletionSeen is when this process first saw the deletion timestamp, plus what extendDeletionTimeout has added.
-	deletionSeen time.Time
 	// deletionQueued is when the previous reconcile queued the deleted Delegation for a call, or zero if it didn't.
 	deletionQueued time.Time
 	// receiptDeadline is when a deletion stops waiting for its receipt, or zero if no write of it has failed.
@@ -64,53 +49,6 @@ type delegationState struct {
 	excluded atomic.Bool
 }
 
-func (s *delegationState) beginSending(body outbox.Body) {
-	s.sending.Store(true)
-	s.sentBody = &body
-	s.unwrittenSince = time.Time{}
-}
-
-// endSending forgets the response to an attempt, once the status has its outcome.
-func (s *delegationState) endSending() {
-	delete(s.calls, outbox.CallKey{Operation: wire.SendMessage})
-	s.sending.Store(false)
-}
-
-// unwrittenResponse returns the response to the last attempt if the status lacks it, and otherwise nil. s may be nil.
-func (s *delegationState) unwrittenResponse() *outbox.CallResult {
-	if s == nil || s.sentBody == nil {
-		return nil
-	}
-
-	response := s.calls[outbox.CallKey{Operation: wire.SendMessage}]
-	if response == nil || response.Code == wire.CodeJournalWriteFailed {
-		return nil
-	}
-
-	return response
-}
-
-// keepsResponse reports whether a response is being kept for a later reconcile to write.
-func (s *delegationState) keepsResponse() bool {
-	return !s.unwrittenSince.IsZero() && s.unwrittenResponse() != nil
-}
-
-// dropResponses frees the content of all responses, and keeps only their outcomes.
-func (s *delegationState) dropResponses() {
-	s.calls.DropPayload()
-	s.sending.Store(false)
-	s.sentBody = nil
-	s.unwrittenSince = time.Time{}
-}
-
-// forgetEarlierRetry drops the results of calls if a new retry has begun, because they are about the previous message.
-func (s *delegationState) forgetEarlierRetry(d *v1alpha1.Delegation) {
-	if retry := record.Read(d).Retry.Number; retry != s.retry {
-		s.calls = outbox.Calls{}
-		s.retry = retry
-	}
-}
-
 // ensureState returns the state of a Delegation, and creates it if needed.
 func (r *Reconciler) ensureState(name types.NamespacedName, uid types.UID) *delegationState {
 	r.mu.Lock()
@@ -124,7 +62,7 @@ func (r *Reconciler) ensureState(name types.NamespacedName, uid types.UID) *dele
 	if r.states == nil {
 		r.states = map[types.NamespacedName]*delegationState{}
 	}
-	r.states[name] = &delegationState{uid: uid, calls: outbox.Calls{}}
+	r.states[name] = &delegationState{uid: uid}
 
 	return r.states[name]
 }

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
@@ -54,7 +53,7 @@ func (r *Reconciler) superviseSend(
 		permits:    permits{budgets: r.Budgets, holder: rc.name, hasCalled: true},
 		message:    rc.message,
 	}
-	supervisor.state = &delegationState{calls: outbox.Calls{}}
+	supervisor.state = &delegationState{}
 
 	var running sync.WaitGroup
 	running.Go(func() { cancel(r.supervise(ctx, supervisor, wait)) })
@@ -65,11 +64,11 @@ func (r *Reconciler) superviseSend(
 		running.Wait()
 
 		rc.outdated = supervisor.delegation.ResourceVersion != rc.delegation.ResourceVersion
-		rc.state.deletionSeen = supervisor.state.deletionSeen
+		rc.state.DeletionSeen = supervisor.state.DeletionSeen
 
 		// A reply polls its task again, because it passes the content on to its job, and the supervisor has dropped that.
 		if errors.Is(context.Cause(ctx), errSendAborted) && rc.delegation.Spec.Continues == nil {
-			maps.Copy(rc.state.calls, supervisor.state.calls)
+			rc.state.TakeCalls(&supervisor.state.Memory)
 		}
 	}
 }
@@ -144,9 +143,7 @@ func (r *Reconciler) loadWhileSending(ctx context.Context, rc *reconciliation) e
 		return nil
 	}
 
-	if rc.state.deletionSeen.IsZero() {
-		rc.state.deletionSeen = r.Clock.Now()
-	}
+	rc.state.ObserveDeletion(d, r.Clock.Now())
 	return r.loadRelated(ctx, rc) // the deletion may be part of a rename
 }
 
@@ -208,7 +205,7 @@ func (r *Reconciler) lookUpWhileSending(ctx context.Context, rc *reconciliation,
 	err = r.performCall(ctx, rc, call)
 
 	// The response to the send may need this memory.
-	rc.state.calls.DropListedContent()
+	rc.state.Calls.DropListedContent()
 	rc.permits.releaseResponseMemory()
 
 	return err

@@ -23,7 +23,11 @@ const maxWriteTries = 5
 
 // isResponseAtRisk reports whether runSteps, which returned err, has left a response that still has to be written.
 func (rc *reconciliation) isResponseAtRisk(err error) bool {
-	response := rc.state.unwrittenResponse()
+	if rc.state == nil {
+		return false // the Delegation wasn't loaded, or is gone
+	}
+
+	response := rc.state.UnwrittenResponse()
 	if response == nil || errors.Is(err, errTooManySteps) {
 		return false
 	}
@@ -42,12 +46,12 @@ func (rc *reconciliation) isResponseAtRisk(err error) bool {
 func (r *Reconciler) saveResponse(ctx context.Context, rc *reconciliation, err error) (ctrl.Result, error) {
 	for tries := 1; ; tries++ {
 		cause := rc.explainUnwritten(err)
-		worthRetrying := err != nil && tries < maxWriteTries && rc.state.unwrittenSince.IsZero()
+		worthRetrying := err != nil && tries < maxWriteTries && rc.state.UnwrittenSince.IsZero()
 		if !worthRetrying && !rc.isDraining() {
 			return r.keepResponse(ctx, rc, cause), nil
 		}
 
-		rc.state.calls.DropSnapshots()
+		rc.state.Calls.DropSnapshots()
 		r.Agents.Polls.PollAt(rc.delegation.UID, r.Clock.Now())
 
 		select {
@@ -70,7 +74,7 @@ func (rc *reconciliation) explainUnwritten(err error) string {
 		return err.Error()
 	}
 
-	return cmp.Or(rc.state.unwrittenResponse().StoreError, "another call is queued")
+	return cmp.Or(rc.state.UnwrittenResponse().StoreError, "another call is queued")
 }
 
 // keepResponse keeps the response in memory, and requeues the Delegation with a growing delay.
@@ -78,19 +82,17 @@ func (r *Reconciler) keepResponse(ctx context.Context, rc *reconciliation, cause
 	now := r.Clock.Now()
 	r.limitResponseMemory(rc)
 
-	if rc.state.unwrittenSince.IsZero() {
-		rc.state.unwrittenSince = now
+	if rc.state.UnwrittenSince.IsZero() {
 		loggerFor(ctx, rc.delegation).Info("the outcome of an attempt can't be written; retrying", "error", cause)
 	}
 	r.Agents.Polls.PollAt(rc.delegation.UID, now)
 
-	delay := backoff.Writes.AfterWaiting(now.Sub(rc.state.unwrittenSince))
-	return r.requeueAt(now.Add(max(delay, time.Second)))
+	return r.requeueAt(rc.state.KeepResponse(now))
 }
 
 // limitResponseMemory reserves memory for the response, or else reduces the response to its ids.
 func (r *Reconciler) limitResponseMemory(rc *reconciliation) {
-	response := rc.state.unwrittenResponse()
+	response := rc.state.UnwrittenResponse()
 	isReply := rc.delegation.Spec.Continues != nil
 
 	if rc.delegation.DeletionTimestamp != nil && !isReply {

@@ -31,6 +31,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/retention"
@@ -222,57 +223,8 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 		r.listRequests(ctx, d.Namespace, cache.ByDependency, d.Name),
 		r.listNextInContext(ctx, d),
 		r.listExpiringSources(ctx, d),
-		r.listCompetingReplies(ctx, d),
-		r.listResumedJob(ctx, d),
-		r.listReleasedJob(ctx, d),
+		r.listWokenByReply(ctx, d),
 	)
-}
-
-// listResumedJob lists the job of d, if d is a reply that starts one of the job's timers. An attempt restarts the
-// active deadline, and an Unknown reply no longer postpones the input timeout.
-func (r *Reconciler) listResumedJob(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	if d.Spec.Continues == nil {
-		return nil
-	}
-
-	delivery := record.Read(d).Delivery
-	if delivery != record.InDoubt && delivery != record.Unknown {
-		return nil
-	}
-
-	job, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name,
-		client.DisableReadYourWritesConsistency)
-	if job == nil || (job.Spec.ActiveDeadlineSeconds == nil && job.Spec.InputTimeout.Duration == 0) {
-		return nil
-	}
-
-	return []reconcile.Request{{NamespacedName: client.ObjectKeyFromObject(job)}}
-}
-
-// listReleasedJob lists the job of d, if d is a reply that claimed the job's open question and then finished or was
-// deleted without answering it. The job then has to ask for a reply again.
-func (r *Reconciler) listReleasedJob(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
-	if d.Spec.Continues == nil {
-		return nil
-	}
-
-	current, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency)
-	exists := current != nil && current.UID == d.UID
-	if exists && !record.Summarize(current).Lifecycle.IsFinished() {
-		return nil
-	}
-
-	job, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Spec.Continues.Name,
-		client.DisableReadYourWritesConsistency)
-	if job == nil {
-		return nil
-	}
-
-	question := job.Status.OpenQuestion()
-	if question == nil || question.Reply == nil || question.Reply.UID != d.UID {
-		return nil
-	}
-	return []reconcile.Request{{NamespacedName: client.ObjectKeyFromObject(job)}}
 }
 
 // listExpiringSources lists the finished Delegations whose TTL is on hold until d has finished.
@@ -293,22 +245,26 @@ func (r *Reconciler) listExpiringSources(ctx context.Context, d *v1alpha1.Delega
 	return requests
 }
 
-// listCompetingReplies lists the replies to the same job as d, if d is a reply that may have unblocked them.
-func (r *Reconciler) listCompetingReplies(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
+// listWokenByReply lists the job of d and its other replies, if d is a reply whose change concerns them.
+func (r *Reconciler) listWokenByReply(ctx context.Context, d *v1alpha1.Delegation) []reconcile.Request {
 	if d.Spec.Continues == nil {
 		return nil
 	}
+	jobName := types.NamespacedName{Namespace: d.Namespace, Name: d.Spec.Continues.Name}
 
-	// This read doesn't wait for the process's own writes, because that would delay all later events.
-	current, _ := cache.GetDelegation(ctx, r.Client, d.Namespace, d.Name, client.DisableReadYourWritesConsistency)
-	exists := current != nil && current.UID == d.UID
+	// These reads don't wait for the process's own writes, because that would delay all later events.
+	change := caller.ReplyEvent{Reply: d, Current: r.peekDelegation(client.ObjectKeyFromObject(d))}
+	job := r.peekDelegation(jobName)
 
-	// A reply that is still waiting unblocks no other. Enqueuing them anyway would make n replies cause n² reconciles.
-	if exists && record.Read(current).IsWaiting() && record.Read(d).IsWaiting() {
-		return nil
+	var requests []reconcile.Request
+	if change.WakesOtherReplies() {
+		requests = r.listRequests(ctx, d.Namespace, cache.ByContinues, jobName.Name)
+	}
+	if change.WakesJob(job) {
+		requests = append(requests, reconcile.Request{NamespacedName: jobName})
 	}
 
-	return r.listRequests(ctx, d.Namespace, cache.ByContinues, d.Spec.Continues.Name)
+	return requests
 }
 
 // listRequests returns a request for each Delegation under an index key.

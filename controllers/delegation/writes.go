@@ -13,6 +13,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
@@ -44,19 +45,14 @@ func (r *Reconciler) updateDelegation(ctx context.Context, rc *reconciliation, u
 	if old.Status.TaskID == "" && d.Status.TaskID != "" {
 		r.observeUsage(d) // a task that a lookup has found counts against maxActiveTasks too
 	}
+
+	response := rc.state.UnwrittenResponse()
+	rc.state.NoteUpdate(&old.Status, update, r.Clock.Now())
 	if update.WritesOutcome {
-		response := rc.state.unwrittenResponse()
-		rc.state.endSending()
+		rc.state.sending.Store(false)
 		rc.dropNeedlessGap(ctx, response)
 	}
-	if d.Status.State != old.Status.State || d.Status.StateMessage != old.Status.StateMessage {
-		rc.state.lastTaskUpdate = r.Clock.Now()
-	}
-
-	// A reply that wasn't accepted polls the task itself before its next attempt. At a rate limit, a poll by its job
-	// could take the request that this attempt needs.
-	mayHaveArrived := update.WritesOutcome && d.Status.Delivery.State != v1alpha1.DeliveryNotAccepted
-	if mayHaveArrived || d.Status.Phase.Finished() {
+	if caller.MayHaveChangedTask(update) {
 		r.pollJobOfReply(rc)
 	}
 
@@ -94,7 +90,7 @@ func (r *Reconciler) applyUpdate(
 	}
 
 	var unused []client.Object
-	if update.ResultToStore != nil || d.Status.Delivery.Retry != old.Status.Delivery.Retry {
+	if update.ResultToStore != nil || caller.HasBegunRetry(old, d) {
 		unused = r.resultStore().ListUnused(ctx, d, &old.Status, stored)
 	}
 
@@ -126,18 +122,13 @@ func (r *Reconciler) writeUpdate(ctx context.Context, d *v1alpha1.Delegation, up
 
 // writeMetadata writes the finalizer and the journal of an update, if it has either. It preserves d.Status.
 func (r *Reconciler) writeMetadata(ctx context.Context, d *v1alpha1.Delegation, update outbox.Update) error {
-	if !update.AddsFinalizer && update.Journal == nil {
+	if !caller.ChangesMetadata(update) {
 		return nil
 	}
 
 	original := d.DeepCopy()
-	if update.AddsFinalizer {
-		controllerutil.AddFinalizer(d, v1alpha1.DeliveryFinalizer)
-	}
-	if update.Journal != nil {
-		if err := record.SetJournal(d, *update.Journal); err != nil {
-			return err
-		}
+	if err := caller.ApplyMetadata(d, update); err != nil {
+		return err
 	}
 
 	if err := optimistic.Patch(ctx, r.Client, d, original); err != nil {
@@ -241,14 +232,13 @@ func (r *Reconciler) pollJobOfReply(rc *reconciliation) {
 // reloadAfterUpdate reloads whatever a status update has made outdated.
 func (r *Reconciler) reloadAfterUpdate(ctx context.Context, rc *reconciliation, old *v1alpha1.Delegation) error {
 	d := rc.delegation
-	if d.Status.Delivery.Retry != old.Status.Delivery.Retry {
-		rc.message = nil // a retry reads its inputs again
+	if caller.HasBegunRetry(old, d) {
+		rc.message = nil
 		return r.load(ctx, rc)
 	}
 
-	foundTask := old.Status.TaskID != d.Status.TaskID || record.IsDone(old) // the latter for a duplicate
 	mayExpire := record.IsFinished(d) && hasTTL(d)
-	if foundTask || mayExpire {
+	if caller.HasFoundTask(old, d) || mayExpire {
 		return r.loadRelations(ctx, rc)
 	}
 
@@ -280,8 +270,7 @@ func (r *Reconciler) beginRetry(ctx context.Context, rc *reconciliation, step ou
 	r.auditRetryRequest(rc, step.Journal.Retry)
 
 	d := rc.delegation.DeepCopy()
-	delete(d.Annotations, v1alpha1.HintAnnotation) // it is about the previous task
-	if err := record.SetJournal(d, step.Journal); err != nil {
+	if err := caller.ApplyRetry(d, step); err != nil {
 		return err
 	}
 	if err := optimistic.Patch(ctx, r.Client, d, rc.delegation); err != nil {
@@ -289,7 +278,7 @@ func (r *Reconciler) beginRetry(ctx context.Context, rc *reconciliation, step ou
 	}
 
 	rc.delegation = d
-	rc.state.forgetEarlierRetry(d)
+	rc.state.Observe(d, r.Clock.Now())
 
 	return nil
 }
@@ -315,7 +304,7 @@ func (r *Reconciler) removeFinalizer(ctx context.Context, rc *reconciliation, st
 		return err
 	}
 
-	if needsPolls(d) && rc.agent.OffersPush(d) {
+	if caller.NeedsPolls(d) && rc.agent.OffersPush(d) {
 		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.DeletePushConfig(ctx, d, rc.rateLimit()) })
 	}
 

@@ -68,6 +68,22 @@ func (a *fakeAgent) listTasks(query wire.Query) wire.Result {
 	return wire.Result{Outcome: wire.Absent, Code: code}
 }
 
+// listDuplicates returns the listed tasks of a message, apart from the one in its response.
+func (a *fakeAgent) listDuplicates(message *wireMessage, respondedID string) []string {
+	if a.listingError() != nil {
+		return nil
+	}
+
+	var taskIDs []string
+	for _, acceptance := range a.accepted {
+		isSameMessage := acceptance.message.id == message.id && acceptance.message.contextID == message.contextID
+		if isSameMessage && acceptance.isListed() && acceptance.task.id != respondedID {
+			taskIDs = append(taskIDs, acceptance.task.id)
+		}
+	}
+	return taskIDs
+}
+
 // listedIn returns the tasks that the agent lists in a context.
 func (a *fakeAgent) listedIn(contextID string) []*fakeTask {
 	var listed []*fakeTask

@@ -250,16 +250,18 @@ func (a *fakeAgent) replay(original *acceptedMessage, message wireMessage, fault
 
 func (a *fakeAgent) response(acceptance *acceptedMessage) wire.Result {
 	if acceptance.task == nil {
-		return wire.Result{Outcome: wire.Accepted, DirectMessage: new(acceptance.directAnswer)}
+		answer := acceptance.directAnswer
+		return wire.Result{Outcome: wire.Accepted, DirectMessage: &answer, DirectMessageParts: answerParts(answer, false)}
 	}
 
 	task := acceptance.task.snapshot(a.sim.elapsed)
 	if a.plan.respondsWithoutHistory {
 		task.History = nil
 		task.UserMessages = nil
+		task.ToolReports = nil
 	}
 	if acceptance.artifactID != "" {
-		task.Artifacts = []wire.Artifact{{ID: acceptance.artifactID, Parts: []wire.ArtifactPart{{Content: []byte("done")}}}}
+		task.Artifacts = []wire.Artifact{{ID: acceptance.artifactID, Parts: answerParts(acceptance.task.answer, true)}}
 	}
 	return wire.Result{Outcome: wire.Accepted, Task: task}
 }

@@ -4,7 +4,6 @@
 package simulation
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -213,27 +212,25 @@ func (s *sim) checkRetryCount(attempt *sendAttempt) {
 
 // checkNewID checks at the agents that the task before a retry has ended, or was lost and written off.
 func (s *sim) checkNewID(attempt *sendAttempt, d *v1alpha1.Delegation) {
-	previousID, earlierTasks := record.SplitMessageID(attempt.message.id)
+	baseID, earlierTasks := record.SplitMessageID(attempt.message.id)
 	if earlierTasks == 0 {
 		return
 	}
-	if earlierTasks > 1 {
-		previousID = fmt.Sprintf("%s-retry-%d", previousID, earlierTasks-1)
-	}
 
+	// A restore changes a messageId that comes from the UID, so for such a job only the number of the retry counts.
 	facts := s.facts[attempt.id]
-	if slices.Contains(facts.forcedIDs, previousID) || slices.Contains(facts.replacedIDs, previousID) {
+	isFromUID := facts.manifest.MessageID == ""
+	isPreviousID := func(id string) bool {
+		base, earlier := record.SplitMessageID(id)
+		return earlier == earlierTasks-1 && (base == baseID || isFromUID)
+	}
+	if slices.ContainsFunc(facts.forcedIDs, isPreviousID) || slices.ContainsFunc(facts.replacedIDs, isPreviousID) {
 		return
 	}
 
-	// A restore can change a messageId that comes from the UID, while the status keeps the task.
-	var restoredTaskID string
-	if taskIDs := record.TaskIDs(d); facts.restored && facts.manifest.MessageID == "" && len(taskIDs) > 0 {
-		restoredTaskID = taskIDs[len(taskIDs)-1]
-	}
-
 	hasEnded := func(task *fakeTask) bool {
-		isPrevious := task.firstMessage.id == previousID || task.id == restoredTaskID
+		isOwn := !isFromUID || task.firstMessage.sentBy.id == attempt.id
+		isPrevious := isOwn && isPreviousID(task.firstMessage.id)
 		return isPrevious && (task.current().state.Terminal() || task.writtenOff)
 	}
 	for _, agent := range s.agents {
@@ -241,7 +238,7 @@ func (s *sim) checkNewID(attempt *sendAttempt, d *v1alpha1.Delegation) {
 			return
 		}
 	}
-	s.violate(promiseNewID, "%s sends %s, and no task of %s has ended", d.Name, attempt.message.id, previousID)
+	s.violate(promiseNewID, "%s sends %s, and the task before it hasn't ended", d.Name, attempt.message.id)
 }
 
 func (s *sim) checkIDIsUsable(attempt *sendAttempt, d *v1alpha1.Delegation) {

@@ -41,6 +41,18 @@ func TestSimulationFinds(t *testing.T) {
 	}
 }
 
+// searchSeeds returns the lowest of some seeds that breaks a promise, or a nil violation if none does.
+func searchSeeds(firstSeed uint64, count int, hooks defectHooks) (seed uint64, violation *brokenPromise) {
+	playSeeds(firstSeed, count, hooks, func(s *sim) bool {
+		if s.violation != nil && (violation == nil || s.seed < seed) {
+			seed = s.seed
+			violation = s.violation
+		}
+		return violation == nil
+	})
+	return seed, violation
+}
+
 // hookedDefects are defects that the hooks around Next add, each with the promise that it breaks.
 var hookedDefects = []struct {
 	name  string

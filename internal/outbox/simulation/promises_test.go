@@ -9,7 +9,8 @@ import (
 	"slices"
 )
 
-// The promises that the simulation checks. Those with a number are the main ones. The others are what they depend on.
+// The promises that the simulation checks. A number is that of the row in docs/contributing/promises.md which makes the promise. The
+// others are what those depend on.
 const (
 	promiseEnds         = "P1: every Delegation ends, or says what it waits for"
 	promiseOneTask      = "P2: one task for one intent"
@@ -36,7 +37,7 @@ const (
 	promiseOwnResult    = "P4: no result of another message"
 	promiseFound        = "no result that the agent shows is lost"
 	promiseDeadline     = "a deadline alone ends no task"
-	promiseContext      = "P13: no message enters a context in which another task is unfinished"
+	promiseContext      = "no message enters a context in which another task is unfinished"
 	promiseEvidence     = "P17: a job completes only with its evidence, a user's decision or a receipt's outcome"
 	promiseNoRerun      = "P18: an unmet expectation causes no send"
 	promiseWorkOnce     = "P19: no retry without consent follows the work of an expected tool"
@@ -69,6 +70,7 @@ func (s *sim) violateUnless(exception excuse, promise, format string, args ...an
 	detail := fmt.Sprintf(format, args...)
 	exception = cmp.Or(exception, s.waiverOf(promise))
 	if exception != "" {
+		s.excuses = append(s.excuses, fmt.Sprintf("%s (%s)", exception, promise))
 		s.trace("", "", "not promised, because %s: %s", exception, detail)
 		return
 	}
@@ -78,11 +80,11 @@ func (s *sim) violateUnless(exception excuse, promise, format string, args ...an
 }
 
 // aborted takes the place of the promise in a schedule that the model couldn't play to its end.
-const aborted = "the simulation has stopped"
+const aborted = "the simulation's own model"
 
-// abort ends the schedule after an error that the model doesn't expect, whichever promises are checked.
-func (s *sim) abort(err error) {
-	if s.violation == nil {
+// abortOnError ends the schedule after an error that the model doesn't expect, whichever promises are checked.
+func (s *sim) abortOnError(err error) {
+	if err != nil && s.violation == nil {
 		s.violation = &brokenPromise{promise: aborted, detail: err.Error()}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -75,11 +76,7 @@ func (s *sim) summarize(version *v1alpha1.Delegation) *record.Summary {
 // readScope reads what a decision needs. It returns nil while the cache doesn't show a write of this process to a related Delegation.
 func (r *fakeReplica) readScope(id int, d *v1alpha1.Delegation) *reconcileScope {
 	s := r.sim
-	memory := r.memory(id)
-	memory.forgetEarlierRetry(d)
-	if d.DeletionTimestamp != nil && memory.deletionSeen.IsZero() {
-		memory.deletionSeen = s.now()
-	}
+	r.memory(id).Observe(d, s.now())
 
 	scope := &reconcileScope{id: id, delegation: d, readAt: s.elapsed}
 	if record.IsDone(d) {
@@ -159,12 +156,8 @@ func (r *fakeReplica) readCompetitors(scope *reconcileScope, contextID string) {
 
 // claimingReply returns the reply that has the latest claim on a question of the job, unless the agent has accepted it.
 func (r *fakeReplica) claimingReply(job *v1alpha1.Delegation, get func(name string) *v1alpha1.Delegation) *v1alpha1.Delegation {
-	if job == nil {
-		return nil
-	}
-
-	claim := r.sim.summarize(job).LatestClaim()
-	if claim == nil || claim.Time != nil {
+	claim := caller.PendingClaim(r.sim.summarize(job))
+	if claim == nil {
 		return nil
 	}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 )
 
 // call makes a call within a reconcile, if the agent has a slot. Otherwise the reconcile ends, and the next one decides again.
@@ -18,6 +19,11 @@ func (r *fakeReplica) call(scope *reconcileScope, call outbox.Call, steps int) {
 	if s.faulty(s.plan.noSlotPercent) {
 		slotIsFree := s.now().Add(s.between(10*time.Millisecond, 5*time.Minute))
 		r.endReconcile(scope.id, outbox.Wait{Until: earliest(call.Until, slotIsFree)})
+		return
+	}
+
+	if caller.HasExpired(call, s.now()) {
+		r.takeStep(scope, steps+1)
 		return
 	}
 
@@ -45,11 +51,7 @@ func (r *fakeReplica) noteResult(scope *reconcileScope, call outbox.Call, result
 	result.Endpoint = scope.agent.Endpoint
 	result.Credentials = scope.agent.Credentials
 
-	memory := r.memory(scope.id)
-	if memory.calls == nil {
-		memory.calls = outbox.Calls{}
-	}
-	memory.calls.Add(call.Key(), result, s.now())
+	r.memory(scope.id).AddResult(call, result, s.now())
 	if s.tracing {
 		s.trace(r.name, scope.delegation.Name, "learns %s", formatResult(result))
 	}
@@ -83,6 +85,9 @@ func (r *fakeReplica) query(scope *reconcileScope, call outbox.Call, done func(*
 	serve := func() wire.Result {
 		if call.Operation == wire.CancelTask {
 			facts.canceledTasks = append(facts.canceledTasks, call.TaskID)
+			if result, skip := caller.SkipCancel(agent.getTask(call.TaskID)); skip {
+				return result
+			}
 		}
 		return agent.handle(call)
 	}

@@ -19,11 +19,10 @@ const (
 
 // pollTimer is when a replica polls a task.
 type pollTimer struct {
-	taskID     string
-	next       time.Time
-	interval   time.Duration
-	lastSeen   polledStatus
-	lastChange time.Time
+	taskID   string
+	next     time.Time
+	interval time.Duration
+	lastSeen polledStatus
 	// hintedAt is when a reply last suggested that the task has changed.
 	hintedAt time.Time
 	// dormant is true if the task isn't polled until it changes. Otherwise a schedule would end with nothing but polls.
@@ -57,7 +56,7 @@ func (r *fakeReplica) nextPoll(scope *reconcileScope) time.Time {
 	status := &scope.delegation.Status
 
 	if poll.taskID != status.TaskID {
-		*poll = pollTimer{taskID: status.TaskID, lastChange: poll.lastChange}
+		*poll = pollTimer{taskID: status.TaskID}
 	}
 	if poll.next.IsZero() || (poll.dormant && poll.wouldChange(status)) {
 		poll.interval = max(poll.interval, pollInterval)

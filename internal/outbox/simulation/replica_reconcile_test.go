@@ -4,7 +4,6 @@
 package simulation
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,10 +11,9 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 )
 
 // This file is the reconcile loop and its writes. Each function continues in a later event, so the parameter steps counts how many
@@ -38,9 +36,8 @@ func (r *fakeReplica) reconcile(id int) {
 	memory.reservedContext = ""
 	d := r.cached(id)
 	if d == nil {
-		memory.calls = nil
+		memory.Memory = caller.Memory{}
 		memory.poll = pollTimer{}
-		memory.deletionSeen = time.Time{}
 		return
 	}
 
@@ -88,10 +85,10 @@ func (r *fakeReplica) takeStep(scope *reconcileScope, steps int) {
 		return
 	}
 
-	s.gatherEvidence(scope, r.memory(scope.id).calls)
 	state := r.state(scope)
+	r.memory(scope.id).GatherEvidence(scope.delegation, state.Related.Targets)
 	step := s.decide(state)
-	if !scope.bodyBuilt && needsBody(step) {
+	if _, buildsMessage := step.(outbox.BuildMessage); buildsMessage && !scope.bodyBuilt {
 		scope.bodyBuilt = true
 		r.takeStep(scope, steps)
 		return
@@ -113,41 +110,25 @@ func (r *fakeReplica) takeStep(scope *reconcileScope, steps int) {
 	}
 }
 
-func needsBody(step outbox.Step) bool {
-	switch step := step.(type) {
-	case outbox.BuildMessage:
-		return true
-	case outbox.Call:
-		return step.Operation == wire.SendMessage
-	default:
-		return false
-	}
-}
-
 // state returns the input of the decision.
 func (r *fakeReplica) state(scope *reconcileScope) outbox.State {
 	s := r.sim
 	memory := r.memory(scope.id)
 	d := scope.delegation
 
-	state := outbox.State{
-		Now:            s.now(),
-		Self:           r.name,
-		Started:        startOfTime.Add(r.startedAt),
-		Delegation:     d,
-		Agent:          scope.agent,
-		Related:        r.sim.summarizeRelated(&scope.related),
-		Body:           outbox.Body{NotBuilt: true},
-		Calls:          memory.calls,
-		Admission:      outbox.Admitted, // the manager's simulation plays the queue
-		LastTaskUpdate: memory.poll.lastChange,
-		DeletionSeen:   memory.deletionSeen,
-	}
+	state := memory.Recall(outbox.State{
+		Now:        s.now(),
+		Self:       r.name,
+		Started:    startOfTime.Add(r.startedAt),
+		Delegation: d,
+		Agent:      scope.agent,
+		Related:    r.sim.summarizeRelated(&scope.related),
+		Body:       memory.UnbuiltBody(),
+		Admission:  outbox.Admitted, // the manager's simulation plays the queue
+	})
 
 	if scope.bodyBuilt {
 		state.Body = scope.body
-	} else if memory.unwrittenResponse() != nil {
-		state.Body = memory.sentBody
 	}
 
 	state.Related.Receipt = scope.receipt.object
@@ -155,8 +136,7 @@ func (r *fakeReplica) state(scope *reconcileScope) outbox.State {
 		state.Related.ReplySending = r.memory(s.server.idOf(reply.UID)).sending
 	}
 
-	followsTask := d.Status.TaskID != "" && !d.Status.Phase.Finished()
-	if followsTask && (!d.Status.State.Terminal() || record.IsStoring(d)) {
+	if caller.NeedsPolls(d) {
 		state.NextPoll = r.nextPoll(scope)
 	}
 	return state
@@ -167,11 +147,16 @@ func (r *fakeReplica) endReconcile(id int, wait outbox.Wait) {
 	memory.reconciling = false
 	memory.failures = 0
 
-	response := memory.unwrittenResponse()
+	response := memory.UnwrittenResponse()
 	if response != nil && response.StoreError != "" {
 		wait = r.keepResponse(id, response)
 	} else {
-		r.dropResponse(id)
+		memory.UnwrittenSince = time.Time{}
+	}
+
+	keepsResponse := memory.EndReconcile()
+	if !keepsResponse {
+		r.endSending(id)
 	}
 
 	if wait.Poll {
@@ -186,7 +171,7 @@ func (r *fakeReplica) endReconcile(id int, wait outbox.Wait) {
 	}
 }
 
-func (r *fakeReplica) dropResponse(id int) {
+func (r *fakeReplica) endSending(id int) {
 	memory := r.memory(id)
 	if memory.attemptWithResult != nil {
 		r.sim.checkResultKept(memory.attemptWithResult)
@@ -194,8 +179,6 @@ func (r *fakeReplica) dropResponse(id int) {
 
 	memory.sending = false
 	memory.attemptWithResult = nil
-	memory.responseKeptSince = time.Time{}
-	memory.calls.DropPayload()
 }
 
 // keepResponse keeps a response that couldn't be stored for a later reconcile. That of a job may exceed the budget.
@@ -210,12 +193,9 @@ func (r *fakeReplica) keepResponse(id int, response *outbox.CallResult) outbox.W
 			memory.attemptWithResult = nil
 		}
 	}
-	memory.calls.DropSnapshots()
 	memory.poll.scheduleAt(s.now())
 
-	memory.responseKeptSince = cmp.Or(memory.responseKeptSince, s.now())
-	keptFor := s.now().Sub(memory.responseKeptSince)
-	return outbox.Wait{Until: s.now().Add(min(max(keptFor, time.Second), 30*time.Second))}
+	return outbox.Wait{Until: memory.KeepResponse(s.now())}
 }
 
 // storeAndWrite stores the results of a step, and then makes its write. If they can't be stored, the decision learns that instead.
@@ -259,7 +239,7 @@ func (s *sim) isWebhookDown() bool {
 func (r *fakeReplica) write(scope *reconcileScope, step outbox.Step, steps int) {
 	switch step := step.(type) {
 	case outbox.Update:
-		if step.AddsFinalizer || step.Journal != nil {
+		if caller.ChangesMetadata(step) {
 			r.writeMetadata(scope, step, steps)
 		} else {
 			r.writeStatus(scope, step, steps)
@@ -273,7 +253,7 @@ func (r *fakeReplica) write(scope *reconcileScope, step outbox.Step, steps int) 
 	case outbox.RemoveFinalizer:
 		r.removeFinalizer(scope, step)
 	default:
-		r.sim.abort(fmt.Errorf("the step %T isn't a write", step))
+		r.sim.abortOnError(fmt.Errorf("the step %T isn't a write", step))
 	}
 }
 
@@ -292,12 +272,7 @@ func (r *fakeReplica) newWrite(scope *reconcileScope, verb writeVerb, step outbo
 // writeMetadata writes the finalizer and the journal of an update, and then its status.
 func (r *fakeReplica) writeMetadata(scope *reconcileScope, update outbox.Update, steps int) {
 	desired := scope.delegation.DeepCopy()
-	if update.AddsFinalizer {
-		desired.Finalizers = append(desired.Finalizers, v1alpha1.DeliveryFinalizer)
-	}
-	if update.Journal != nil {
-		r.sim.setJournal(desired, *update.Journal)
-	}
+	r.sim.abortOnError(caller.ApplyMetadata(desired, update))
 
 	r.request(scope, r.newWrite(scope, verbPrepare, update, desired), func(written *v1alpha1.Delegation) {
 		scope.delegation = written
@@ -314,8 +289,7 @@ func (r *fakeReplica) writeStatus(scope *reconcileScope, update outbox.Update, s
 		scope.delegation = written
 		r.noteStatus(scope, old, update)
 
-		hasOtherTask := written.Status.Delivery.Retry != old.Status.Delivery.Retry || written.Status.TaskID != old.Status.TaskID
-		if hasOtherTask || record.IsDone(old) {
+		if caller.HasBegunRetry(old, written) || caller.HasFoundTask(old, written) {
 			r.reload(scope.id, steps+1)
 			return
 		}
@@ -326,19 +300,15 @@ func (r *fakeReplica) writeStatus(scope *reconcileScope, update outbox.Update, s
 // noteStatus updates the replica's memory after a write of the Delegation's own status.
 func (r *fakeReplica) noteStatus(scope *reconcileScope, old *v1alpha1.Delegation, update outbox.Update) {
 	memory := r.memory(scope.id)
-	status := &scope.delegation.Status
 
+	memory.NoteUpdate(&old.Status, update, r.sim.now())
 	if update.WritesOutcome {
-		delete(memory.calls, outbox.CallKey{Operation: wire.SendMessage})
 		memory.sending = false
-	}
-	if status.State != old.Status.State || status.StateMessage != old.Status.StateMessage {
-		memory.poll.lastChange = r.sim.now()
 	}
 
 	job := scope.related.job
 	jobHasRunningTask := job != nil && job.Status.TaskID != "" && !r.sim.summarize(job).HasTaskEnded()
-	if jobHasRunningTask && (update.WritesOutcome || status.Phase.Finished()) {
+	if jobHasRunningTask && caller.MayHaveChangedTask(update) {
 		r.pollSoon(r.sim.server.idOf(job.UID))
 	}
 }
@@ -357,29 +327,27 @@ func (r *fakeReplica) writeJobStatus(scope *reconcileScope, step outbox.UpdateJo
 
 func (r *fakeReplica) beginRetry(scope *reconcileScope, step outbox.BeginRetry) {
 	desired := scope.delegation.DeepCopy()
-	r.sim.setJournal(desired, step.Journal)
+	r.sim.abortOnError(caller.ApplyRetry(desired, step))
 
 	write := r.newWrite(scope, verbRetry, step, desired)
 	write.blind = r.sim.hooks.blindJournal
 
 	r.request(scope, write, func(written *v1alpha1.Delegation) {
 		scope.delegation = written
-		r.memory(scope.id).forgetEarlierRetry(written)
+		r.memory(scope.id).Observe(written, r.sim.now())
 		r.takeStep(scope, 0) // a user may keep requesting retries, and promiseRetries bounds their number
 	})
 }
 
 func (r *fakeReplica) resumeFromReceipt(scope *reconcileScope, step outbox.ResumeFromReceipt, steps int) {
 	desired := scope.delegation.DeepCopy()
-	desired.Spec.Attempted = true
-	desired.Finalizers = []string{v1alpha1.DeliveryFinalizer}
-	r.sim.setJournal(desired, step.Journal)
+	r.sim.abortOnError(caller.ApplyReceipt(desired, step))
 
 	write := r.newWrite(scope, verbResume, step, desired)
 	write.predecessor = &scope.receipt.job
 
 	r.request(scope, write, func(*v1alpha1.Delegation) {
-		r.memory(scope.id).calls = nil
+		r.memory(scope.id).Calls = nil
 		r.reload(scope.id, steps+1)
 	})
 }
@@ -396,12 +364,6 @@ func (r *fakeReplica) removeFinalizer(scope *reconcileScope, step outbox.RemoveF
 	r.request(scope, r.newWrite(scope, verbRemoveFinalizer, step, desired), func(*v1alpha1.Delegation) {
 		r.endReconcile(scope.id, outbox.Wait{})
 	})
-}
-
-func (s *sim) setJournal(d *v1alpha1.Delegation, journal record.Journal) {
-	if err := record.SetJournal(d, journal); err != nil {
-		s.abort(err)
-	}
 }
 
 // request sends a write to the API server, and continues with onSuccess unless it fails.
@@ -434,10 +396,10 @@ func (r *fakeReplica) handleWriteError(scope *reconcileScope, write *writeReques
 	pollsAgain := scope.delegation.Status.TaskID != "" // what the last poll showed is lost
 
 	switch {
-	case memory.unwrittenResponse() != nil:
+	case memory.UnwrittenResponse() != nil:
 		// The response to a message is never dropped: the object is read again, and decided on again.
 		memory.failures = failures
-		memory.calls.DropSnapshots()
+		memory.Calls.DropSnapshots()
 		memory.poll.scheduleAt(s.now())
 		r.after(backoff.Writes.AfterFailures(failures), func() { r.reload(scope.id, 0) })
 	case errors.Is(err, errGone):

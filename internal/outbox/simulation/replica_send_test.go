@@ -10,6 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -32,8 +33,8 @@ type sendAttempt struct {
 	replica     *fakeReplica
 	incarnation int
 	agent       *fakeAgent
-	// expectsDeduplication is true if the contract promised it.
-	expectsDeduplication bool
+	// profile has the contract that the decision saw.
+	profile wire.Profile
 
 	state attemptState
 	// journal is the annotation with the attempt.
@@ -142,7 +143,7 @@ func (r *fakeReplica) send(scope *reconcileScope, call outbox.Call, done func(*o
 
 	memory := r.memory(scope.id)
 	memory.sending = true
-	memory.sentBody = scope.body
+	memory.BeginSend(scope.body)
 
 	attempt := r.newAttempt(scope, call, done)
 	write := r.newJournalWrite(scope, attempt)
@@ -185,23 +186,21 @@ func (r *fakeReplica) reserveContext(scope *reconcileScope, envelope record.Enve
 func (r *fakeReplica) newAttempt(scope *reconcileScope, call outbox.Call, done func(*outbox.CallResult)) *sendAttempt {
 	s := r.sim
 	attempt := &sendAttempt{
-		Attempt:              call.Attempt,
-		id:                   scope.id,
-		decidedOn:            scope.delegation,
-		decidedAt:            scope.decidedAt,
-		job:                  s.server.jobOf(scope.delegation),
-		call:                 call,
-		replica:              r,
-		incarnation:          r.incarnation,
-		agent:                s.agents[scope.endpoint],
-		expectsDeduplication: scope.agent.Deduplicates,
-		done:                 done,
+		Attempt:     caller.StartAttempt(call, s.now()),
+		id:          scope.id,
+		decidedOn:   scope.delegation,
+		decidedAt:   scope.decidedAt,
+		job:         s.server.jobOf(scope.delegation),
+		call:        call,
+		replica:     r,
+		incarnation: r.incarnation,
+		agent:       s.agents[scope.endpoint],
+		profile:     scope.agent.Profile,
+		done:        done,
 	}
-	attempt.Started = s.now().UTC()
-	attempt.Deadline = attempt.Started.Add(call.Timeout)
 
 	attempt.checkedAt = attempt.Started
-	if poll := r.memory(scope.id).calls[outbox.CallKey{Operation: wire.GetTask, TaskID: call.Envelope.TaskID}]; poll != nil {
+	if poll := r.memory(scope.id).Calls[outbox.CallKey{Operation: wire.GetTask, TaskID: call.Envelope.TaskID}]; poll != nil {
 		attempt.checkedAt = poll.Started
 	}
 
@@ -220,12 +219,7 @@ func (r *fakeReplica) newAttempt(scope *reconcileScope, call outbox.Call, done f
 func (r *fakeReplica) newJournalWrite(scope *reconcileScope, attempt *sendAttempt) *writeRequest {
 	call := attempt.call
 	desired := scope.delegation.DeepCopy()
-	desired.Spec.MessageID = record.MessageID(desired)
-	desired.Spec.Attempted = true
-	if len(desired.Finalizers) == 0 {
-		desired.Finalizers = []string{v1alpha1.DeliveryFinalizer}
-	}
-	r.sim.setJournal(desired, record.Journal{Attempt: new(attempt.Attempt), Retry: call.Retry, Resolution: call.Resolution})
+	r.sim.abortOnError(caller.ApplyAttempt(desired, call, attempt.Attempt))
 
 	write := r.newWrite(scope, verbJournal, call, desired)
 	write.attempt = attempt
@@ -351,40 +345,33 @@ func (r *fakeReplica) handleResponse(attempt *sendAttempt, result wire.Result) {
 	if result.Task != nil && knownToDiffer(result.Task.ID, message.taskID) { // as package agent decodes it
 		result = wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTaskMismatch}
 	}
-	if attempt.call.NeedsHistory && result.Task != nil && len(result.Task.UserMessages) == 0 {
+	if caller.NeedsHistory(attempt.call, result) {
 		r.fetchHistory(attempt, result.Task)
 	}
+	if caller.IsRefusedReply(attempt.call, result) {
+		result.Task = attempt.agent.getTask(message.taskID).Task
+	}
+	if caller.NeedsDuplicateSearch(attempt.call, result, &attempt.profile) {
+		result.OtherTaskIDs = attempt.agent.listDuplicates(message, result.Task.ID)
+	}
 
-	switch {
-	case result.Task != nil && len(result.Task.Artifacts) > 0:
+	if result.Task != nil && len(result.Task.Artifacts) > 0 {
 		attempt.artifactID = result.Task.Artifacts[0].ID
 		r.memory(attempt.id).attemptWithResult = attempt
-	case result.Outcome == wire.Refused && message.taskID != "":
-		result.Task = attempt.agent.getTask(message.taskID).Task
-	case result.Outcome == wire.Accepted && result.Task != nil && attempt.looksForDuplicates():
-		found := attempt.agent.listTasks(wire.Query{MessageID: message.id, ContextID: message.contextID})
-		if found.Task != nil {
-			result.OtherTaskIDs = append(found.OtherTaskIDs, found.Task.ID)
-		}
 	}
 	attempt.end(&result)
 }
 
-// looksForDuplicates reports whether the attempt replays a job's message, and so can show that the agent doesn't deduplicate.
-func (a *sendAttempt) looksForDuplicates() bool {
-	isReplay := a.expectsDeduplication && a.numberInRetry() > 1
-	return isReplay && a.message.taskID == "" && a.message.contextID != ""
-}
-
-// fetchHistory adds the history to a task, unless the call fails or the task has changed its state.
+// fetchHistory polls a task for its history. The call may fail.
 func (r *fakeReplica) fetchHistory(attempt *sendAttempt, task *wire.Task) {
 	s := r.sim
 	polled := attempt.agent.getTask(task.ID).Task
-
-	isSameState := polled != nil && polled.State == task.State
-	if !isSameState || s.faulty(s.plan.callErrorPercent) {
-		s.facts[attempt.id].missedHistory = true
-		return
+	if s.faulty(s.plan.callErrorPercent) {
+		polled = nil
 	}
-	task.UserMessages = polled.UserMessages
+
+	caller.CopyHistory(task, polled)
+	if task.HistoryIncomplete {
+		s.facts[attempt.id].missedHistory = true
+	}
 }

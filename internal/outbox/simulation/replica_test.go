@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 )
 
 // fakeReplica is one process of the operator: a cache that lags behind, a work queue, and what it remembers of its calls. All of it is
@@ -39,6 +38,8 @@ type fakeReplica struct {
 
 // replicaMemory is what a replica holds about one Delegation.
 type replicaMemory struct {
+	caller.Memory
+
 	// These mirror the work queue. dirty is true if the Delegation was enqueued during its reconcile.
 	queued      bool
 	reconciling bool
@@ -48,45 +49,18 @@ type replicaMemory struct {
 
 	// writtenRevision is the revision of the replica's last write. The client reads nothing older.
 	writtenRevision int
-	// deletionSeen is when the process first saw the deletion timestamp.
-	deletionSeen time.Time
 	// reservedContext is the context that it has reserved until the Delegation is read again.
 	reservedContext string
 
-	// calls are those for the retry with the number callsRetry.
-	calls      outbox.Calls
-	callsRetry int32
-	poll       pollTimer
+	poll pollTimer
 
 	// sending is true from before the journal write of an attempt until its response is written.
 	sending bool
-	// sentBody is the body of the last attempt.
-	sentBody outbox.Body
-	// responseKeptSince is when a reconcile first ended without storing the response.
-	responseKeptSince time.Time
 	// attemptWithResult is the reply's attempt whose response in this reconcile had a result, or nil if there is none.
 	attemptWithResult *sendAttempt
 
 	stepsPerInstant windowCounter
 	stepsPerSecond  windowCounter
-}
-
-// unwrittenResponse returns the outcome of the attempt if it isn't written yet.
-func (m *replicaMemory) unwrittenResponse() *outbox.CallResult {
-	response := m.calls[outbox.CallKey{Operation: wire.SendMessage}]
-	if response == nil || !m.sending || response.Code == wire.CodeJournalWriteFailed {
-		return nil
-	}
-	return response
-}
-
-// forgetEarlierRetry drops the results of calls if a further retry has begun.
-func (m *replicaMemory) forgetEarlierRetry(d *v1alpha1.Delegation) {
-	retry := record.Read(d).Retry.Number
-	if retry != m.callsRetry {
-		m.calls = nil
-		m.callsRetry = retry
-	}
 }
 
 func (r *fakeReplica) memory(id int) *replicaMemory {
@@ -220,62 +194,40 @@ func (r *fakeReplica) dependents(id, revision int) []int {
 		return slices.Contains(d.Spec.Refines, v1alpha1.DelegationReference{Name: name})
 	}
 
-	return slices.Concat(
-		r.repliesTo(name),
-		r.cachedIDs(refines),
-		r.nextInContext(id, revision),
-		r.competingReplies(id, revision),
-		r.releasedJobs(id),
-	)
-}
+	ids := slices.Concat(r.repliesTo(name), r.cachedIDs(refines))
 
-// nextInContext lists the jobs that are next in the context of a job, before and after its change.
-func (r *fakeReplica) nextInContext(id, revision int) []int {
-	server := &r.sim.server
-	object := server.objects[id]
-
-	var ids []int
+	// Like an event handler, it maps the versions before and after the change.
+	object := r.sim.server.objects[id]
 	for _, version := range []*v1alpha1.Delegation{object.asOf(revision - 1), object.asOf(revision)} {
-		if version == nil || isReply(version) {
+		if version == nil {
 			continue
 		}
-		for _, next := range outbox.NextInContext(r.sim.summarize(version), r.sim.summarizeAll(r.jobsInContext(version))) {
-			ids = append(ids, server.idOf(next.UID))
+
+		if isReply(version) {
+			ids = append(ids, r.wokenByReply(caller.ReplyEvent{Reply: version, Current: r.cached(id)})...)
+		} else {
+			ids = append(ids, r.nextInContext(version)...)
 		}
 	}
 	return ids
 }
 
-// competingReplies lists the replies to the same job as a changed reply, unless that one only keeps waiting.
-func (r *fakeReplica) competingReplies(id, revision int) []int {
-	object := r.sim.server.objects[id]
-	continues := object.lastKnown().Spec.Continues
-	if continues == nil {
-		return nil
+// nextInContext lists the jobs that are next in the context of a job.
+func (r *fakeReplica) nextInContext(job *v1alpha1.Delegation) []int {
+	var ids []int
+	for _, next := range outbox.NextInContext(r.sim.summarize(job), r.sim.summarizeAll(r.jobsInContext(job))) {
+		ids = append(ids, r.sim.server.idOf(next.UID))
 	}
-
-	old := object.asOf(revision - 1)
-	current := r.cached(id)
-	wasWaiting := old == nil || record.Read(old).IsWaiting()
-	isWaiting := current != nil && record.Read(current).IsWaiting()
-	if wasWaiting && isWaiting {
-		return nil
-	}
-	return r.repliesTo(continues.Name)
+	return ids
 }
 
-// releasedJobs lists the jobs whose open question is claimed by a reply that has finished or is gone.
-func (r *fakeReplica) releasedJobs(replyID int) []int {
-	reply := r.sim.server.objects[replyID].lastKnown()
-	if !isReply(reply) {
-		return nil
-	}
-	if current := r.cached(replyID); current != nil && !r.sim.summarize(current).Lifecycle.IsFinished() {
-		return nil
-	}
+// wokenByReply lists the job of a reply and its other replies, if the event concerns them.
+func (r *fakeReplica) wokenByReply(event caller.ReplyEvent) []int {
+	jobName := event.Reply.Spec.Continues.Name
 
-	return r.cachedIDs(func(job *v1alpha1.Delegation) bool {
-		question := job.Status.OpenQuestion()
-		return question != nil && question.Reply != nil && question.Reply.UID == reply.UID
-	})
+	ids := r.cachedIDs(func(job *v1alpha1.Delegation) bool { return job.Name == jobName && event.WakesJob(job) })
+	if event.WakesOtherReplies() {
+		ids = append(ids, r.repliesTo(jobName)...)
+	}
+	return ids
 }

@@ -251,7 +251,7 @@ func (srv *fakeServer) updateStatus(write *writeRequest, old *v1alpha1.Delegatio
 		err = json.Unmarshal(statusJSON, &next.Status)
 	}
 	if err != nil {
-		srv.sim.abort(err)
+		srv.sim.abortOnError(err)
 		return nil, err
 	}
 

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/delegation-dev/delegation-operator/test/util/census"
 )
 
 var (
@@ -42,44 +44,25 @@ func TestSimulation(t *testing.T) {
 		return
 	}
 
-	seed, violation := searchSeeds(*seedFlag, count, hooks)
-	if violation == nil {
-		return
-	}
-	if violation.promise == aborted {
-		t.Fatalf("seed %d stops the simulation: %s", seed, violation.detail)
-	}
-
-	replayed, transcript := replaySeed(seed, hooks)
-	if replayed == nil || *replayed != *violation {
-		t.Fatalf("seed %d gives different schedules: %v, then %v", seed, violation, replayed)
-	}
-	t.Fatalf("seed %d breaks %s: %s\nto repeat it: go test ./internal/outbox/simulation -run 'TestSimulation$' -seed=%d -schedules=1 -v\n%s",
-		seed, violation.promise, violation.detail, seed, transcript)
+	var outcomes census.Census
+	playSeeds(*seedFlag, count, hooks, func(s *sim) bool {
+		outcomes.Add(s.outcome())
+		return !outcomes.ShouldStop()
+	})
+	outcomes.Report(t, "go test ./internal/outbox/simulation -run 'TestSimulation$' -seed=%d -schedules=1 -v")
 }
 
-// searchSeeds plays consecutive seeds on all cores. It returns the lowest one that breaks a promise, or a nil violation if none does.
-func searchSeeds(firstSeed uint64, count int, hooks defectHooks) (uint64, *brokenPromise) {
+// playSeeds plays consecutive seeds on all cores. It passes each finished schedule to report, one at a time, and starts no further one
+// once that has returned false.
+func playSeeds(firstSeed uint64, count int, hooks defectHooks, report func(*sim) bool) {
 	// Each schedule leaves much garbage. Collecting it less often takes more memory and less time.
 	previousGCPercent := debug.SetGCPercent(800)
 	defer debug.SetGCPercent(previousGCPercent)
 
 	var (
-		started    atomic.Uint64
-		mu         sync.Mutex
-		lowestSeed uint64
-		found      *brokenPromise
+		started atomic.Uint64
+		mu      sync.Mutex
 	)
-	report := func(seed uint64, violation *brokenPromise) {
-		mu.Lock()
-		defer mu.Unlock()
-
-		started.Store(uint64(count)) // the other workers start no further schedule
-		if found == nil || seed < lowestSeed {
-			lowestSeed = seed
-			found = violation
-		}
-	}
 	work := func() {
 		for {
 			offset := started.Add(1) - 1
@@ -87,11 +70,14 @@ func searchSeeds(firstSeed uint64, count int, hooks defectHooks) (uint64, *broke
 				return
 			}
 
-			seed := firstSeed + offset
-			violation := newSim(seed, hooks).run()
-			if violation != nil {
-				report(seed, violation)
+			s := newSim(firstSeed+offset, hooks)
+			s.run()
+
+			mu.Lock()
+			if !report(s) {
+				started.Store(uint64(count))
 			}
+			mu.Unlock()
 		}
 	}
 
@@ -100,8 +86,14 @@ func searchSeeds(firstSeed uint64, count int, hooks defectHooks) (uint64, *broke
 		workers.Go(work)
 	}
 	workers.Wait()
+}
 
-	return lowestSeed, found
+func (s *sim) outcome() census.Outcome {
+	outcome := census.Outcome{Seed: s.seed, Excuses: s.excuses}
+	if s.violation != nil {
+		outcome.Broken = []string{s.violation.promise + ": " + s.violation.detail}
+	}
+	return outcome
 }
 
 // replaySeed plays one seed and returns its transcript too.

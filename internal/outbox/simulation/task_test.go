@@ -233,7 +233,10 @@ func (t *fakeTask) resume() {
 }
 
 func (t *fakeTask) addToHistory(message wireMessage) {
-	shown := wire.UserMessage{ID: message.id, Content: message.content}
+	shown := wire.UserMessage{ID: message.id, Content: message.content, Intent: wire.Proceeds}
+	if t.agent.sim.facts[message.sentBy.id].rejects {
+		shown.Intent = wire.Rejects
+	}
 	if t.agent.plan.dropsMetadata {
 		shown.Content = wire.Content{Text: message.content.Text}
 	}
@@ -294,6 +297,10 @@ func (t *fakeTask) snapshot(asOf time.Duration) *wire.Task {
 				task.UserMessages = append(task.UserMessages, message)
 			}
 		}
+	}
+
+	if status.state.Terminal() {
+		t.addEvidence(task)
 	}
 	return task
 }

@@ -19,8 +19,8 @@ const (
 	restTime = 20 * time.Minute
 )
 
-// sim is one schedule: a model of everything around the decision, driven by one seed. Next and its types are the product's own. The
-// way in which steps are carried out mirrors the controllers.
+// sim is one schedule: a model of everything around the decision, driven by one seed. Packages outbox and caller are the product's own.
+// The replicas model only the controller's I/O.
 //
 // A Delegation is identified by its index in server.objects and in facts.
 type sim struct {
@@ -52,6 +52,8 @@ type sim struct {
 	quiet bool
 
 	violation *brokenPromise
+	// excuses has an entry for each broken promise that an exception has excused.
+	excuses []string
 	// tracing is true if the transcript is kept.
 	tracing    bool
 	transcript []string

@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package delegation
+package caller
 
 import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -14,17 +14,17 @@ import (
 // This file reads the evidence in a response before a decision: what the tools did, and whether spec.expect holds. That
 // takes a pass over the whole response, so it is done once for each, and the decision gets only the findings.
 
-// gatherEvidence reads each response that may end a job. The response to a reply may end the reply's job.
-func (rc *reconciliation) gatherEvidence() {
-	job := rc.delegation
-	if job.Spec.Continues != nil {
-		job = rc.unfinishedJob()
+// GatherEvidence reads each response that may end a job. The response to a reply may end the reply's job.
+func (m *Memory) GatherEvidence(d *v1alpha1.Delegation, targets record.Targets) {
+	job := d
+	if d.Spec.Continues != nil {
+		job = UnfinishedJob(targets)
 	}
 	if job == nil || job.Status.Phase.Finished() {
 		return
 	}
 
-	for _, response := range rc.state.calls {
+	for _, response := range m.Calls {
 		if response.NeedsEvidence(job) {
 			response.Evidence = readEvidence(job, response)
 		}

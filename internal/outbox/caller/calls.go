@@ -1,0 +1,93 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package caller
+
+import (
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file tells when a call is due, and which further calls its response needs before the next decision.
+
+// NeedsPolls reports whether d has a task that is unfinished, or whose results aren't stored yet.
+func NeedsPolls(d *v1alpha1.Delegation) bool {
+	if d.Status.TaskID == "" || d.Status.Phase.Finished() {
+		return false
+	}
+
+	return !d.Status.State.Terminal() || record.IsStoring(d)
+}
+
+// MayHaveChangedTask reports whether a reply's update calls for a poll by its job.
+//
+// A reply that wasn't accepted polls the task itself before its next attempt. At a rate limit, a poll by its job could
+// take the request that this attempt needs.
+func MayHaveChangedTask(update outbox.Update) bool {
+	mayHaveArrived := update.WritesOutcome && update.Status.Delivery.State != v1alpha1.DeliveryNotAccepted
+	return mayHaveArrived || update.Status.Phase.Finished()
+}
+
+// HasExpired reports whether the caller has to decide again instead of making a call, because it has waited too long.
+func HasExpired(call outbox.Call, now time.Time) bool {
+	return !call.Until.IsZero() && !now.Before(call.Until)
+}
+
+// NeedsHistory reports whether the task in the response to SendMessage has to be polled for its history. That shows
+// whether the task belongs to an earlier Delegation with the same messageId, and what its tools have returned.
+func NeedsHistory(call outbox.Call, response wire.Result) bool {
+	return call.NeedsHistory && response.Task != nil && len(response.Task.UserMessages) == 0
+}
+
+// CopyHistory gives a task what a poll has read from its history. If the poll, which may be nil, doesn't show the same
+// state, the history is marked as incomplete, so that a failed task doesn't seem to have run no tools.
+func CopyHistory(task, polled *wire.Task) {
+	if polled == nil || polled.State != task.State {
+		task.HistoryIncomplete = true
+		return
+	}
+
+	task.UserMessages = polled.UserMessages
+	task.ToolReports = polled.ToolReports
+	task.HistoryIncomplete = polled.HistoryIncomplete
+}
+
+// IsRefusedReply reports whether the agent has refused a reply. The caller then adds a poll of the task to the
+// response, because its state shows why.
+func IsRefusedReply(call outbox.Call, response wire.Result) bool {
+	return response.Outcome == wire.Refused && call.Envelope.TaskID != ""
+}
+
+// NeedsDuplicateSearch reports whether to look for a second task of the message, which a gateway causes if it repeats
+// the request. An agent that deduplicates is only checked after a repeated attempt.
+func NeedsDuplicateSearch(call outbox.Call, response wire.Result, agent *wire.Profile) bool {
+	startedTask := response.Outcome == wire.Accepted && response.Task != nil && call.Envelope.TaskID == ""
+	searchable := call.Envelope.ContextID != "" && agent.Lookup != v1alpha1.LookupNone
+	if !startedTask || !searchable {
+		return false
+	}
+
+	repeated := call.Attempt.Number > call.Retry.EarlierAttempts+1
+	return repeated || !agent.Deduplicates
+}
+
+// SkipCancel takes the poll that precedes a cancel request. If the request must not be made, it returns true, and the
+// result that stands for its response.
+func SkipCancel(polled wire.Result) (wire.Result, bool) {
+	if polled.Outcome == wire.Absent {
+		return polled, true // the agent may have given the id to another task
+	}
+
+	// An agent that cancels a finished task would drop its results; see TestTaskThatHasEndedIsNotCanceled.
+	if polled.Task != nil && polled.Task.State.Terminal() {
+		polled.Outcome = wire.Refused
+		polled.Code = wire.CodeTaskNotCancelable
+		return polled, true
+	}
+
+	return wire.Result{}, false
+}
