@@ -245,7 +245,7 @@ var hookedDefects = []struct {
 	{
 		name:       "a job finishes while a reply is being sent",
 		hooks:      defectHooks{next: finishesDuringReply},
-		firstSeed:  7648,
+		firstSeed:  10385,
 		wantBroken: promiseResult,
 	},
 	{
