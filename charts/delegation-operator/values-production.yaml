@@ -23,8 +23,9 @@ prometheusRule:
   enabled: true
 
 # Without this, any pod can exhaust the manager's memory through its probe and metrics ports.
-# Label the namespace of your Prometheus with metrics=enabled. The manager can then reach ports 443 and 6443 anywhere,
-# and pods in other namespaces. For other agents or an HTTP proxy, set networkPolicy.egress.
+# Label the namespace of your Prometheus with metrics=enabled. The manager can then reach pods in other namespaces,
+# and any address on the ports of DNS (53) and of the API server (443, 6443, 8443 and 16443). For other agents or an
+# HTTP proxy, set networkPolicy.egress.
 networkPolicy:
   enabled: true
 

@@ -26,11 +26,8 @@ spec:
     ports:
     - {protocol: TCP, port: 9090}
   egress:
-  - to:
-    - namespaceSelector:
-        matchLabels:
-          kubernetes.io/metadata.name: kube-system
-    ports:
+  # DNS. Some clusters serve it from the node, which no selector matches, so this port is open to all addresses.
+  - ports:
     - {protocol: UDP, port: 53}
     - {protocol: TCP, port: 53}
   - to:
@@ -45,8 +42,12 @@ spec:
           app.kubernetes.io/name: postgres
     ports:
     - {protocol: TCP, port: 5432}
+  # The token issuer, which may be the API server. These ports are open to all addresses.
   - ports:
     - {protocol: TCP, port: 443}
+    - {protocol: TCP, port: 6443}
+    - {protocol: TCP, port: 8443}
+    - {protocol: TCP, port: 16443}
 ---
 # With the sidecar the agent listens at loopback, and the proxy is the only way in.
 apiVersion: networking.k8s.io/v1

@@ -10,8 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -154,6 +156,25 @@ func TestProductionValuesGiveTheManagerAndTheNotifierANetworkPolicy(t *testing.T
 			t.Errorf("%s has the labels %v; the policies select %v", name, pod, selectors)
 		}
 	}
+}
+
+// No selector matches a node or the API server, so only a rule without destinations admits them on every cluster.
+func TestManagerReachesDNSAndTheAPIServerAtAnyAddress(t *testing.T) {
+	var policy networkingv1.NetworkPolicy
+	manifest := render(t, "--show-only=templates/networkpolicy.yaml", "--set=networkPolicy.enabled=true")
+	must(t, runtime.DefaultUnstructuredConverter.FromUnstructured(decode(t, manifest)[0].Object, &policy))
+
+	var open []string
+	for _, rule := range policy.Spec.Egress {
+		if len(rule.To) > 0 {
+			continue
+		}
+		for _, port := range rule.Ports {
+			open = append(open, port.Port.String()+"/"+string(*port.Protocol))
+		}
+	}
+
+	assert.Equal(t, "the open ports", strings.Join(open, " "), "53/UDP 53/TCP 443/TCP 6443/TCP 8443/TCP 16443/TCP")
 }
 
 func TestExtraVolumesReachOnlyTheirOwnPod(t *testing.T) {
