@@ -150,13 +150,14 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 	}
 
 	problem := cardProblem(agent, err)
+	unresolved := errors.As(err, new(*net.DNSError)) // cardProblem has the advice for that
 	untrusted := false
 	switch {
-	case keysUnavailable:
+	case keysUnavailable && !unresolved:
 		problem.Message += ". Correct spec.verification.jwksURL, or provide the keys in spec.verification.secretRef"
 	case errors.Is(err, agentclient.ErrCardRefused):
 		untrusted = errors.Is(err, errKeyWithdrawn)
-	case agent.Spec.Verification == nil:
+	case agent.Spec.Verification == nil && !unresolved:
 		problem.Message += ". Check that the agent is running, and verify the scheme, the host, the port and " +
 			"the path of its URL. If the agent has no card, specify its endpoint in spec.interfaces instead"
 	case cardInvalid, errors.Is(err, errKeyWithdrawn):
@@ -201,11 +202,20 @@ func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 		problem.Summary = cause
 		problem.Message = cause + ": " + problem.Message
 	}
-	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && !strings.Contains(dnsErr.Name, ".") {
-		problem.Message += fmt.Sprintf(". The manager resolves %s in its own namespace: for a Service of this namespace, "+
-			"write %[1]s.%s.svc", dnsErr.Name, agent.Namespace)
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok {
+		problem.Message += ". " + dnsAdvice(dnsErr, agent.Namespace)
 	}
 	return problem
+}
+
+// dnsAdvice returns the next step for a name in a RemoteAgent that can't be resolved.
+func dnsAdvice(err *net.DNSError, namespace string) string {
+	if err.IsTimeout || strings.Contains(err.Name, ".") {
+		return wire.DNSAdvice
+	}
+
+	return fmt.Sprintf("The manager resolves %s in its own namespace: for a Service of this namespace, "+
+		"write %[1]s.%s.svc", err.Name, namespace)
 }
 
 // fetchCause returns why a document couldn't be fetched in a few words, or "" if the failure isn't a common one.
@@ -215,6 +225,9 @@ func fetchCause(err error) string {
 	}
 	if errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError)) {
 		return wire.Cause(wire.CodeTLSFailed, "")
+	}
+	if errors.As(err, new(*net.DNSError)) {
+		return wire.Cause(wire.CodeNameNotResolved, err.Error())
 	}
 	if errors.As(err, new(*net.OpError)) {
 		return wire.Cause(wire.CodeConnectionFailed, err.Error())

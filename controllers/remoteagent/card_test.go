@@ -4,7 +4,9 @@
 package remoteagent
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/cardtest"
 	"github.com/delegation-dev/delegation-operator/test/util/fixtures"
 	"github.com/delegation-dev/delegation-operator/test/util/nameserver"
@@ -401,6 +404,28 @@ func TestShortNameOfAServiceGetsItsNamespace(t *testing.T) {
 			}
 		})
 	}
+}
+
+// This takes as long as the dial timeout. Go's resolver has global state, so it can't run in virtual time.
+func TestSilentNameServerIsReportedAsADNSFailure(t *testing.T) {
+	t.Parallel()
+	neverRespond := func(context.Context, string, string) (net.Conn, error) {
+		<-t.Context().Done()
+		return nil, net.ErrClosed
+	}
+	policy, err := egress.NewPolicy(egress.PolicyConfig{Resolver: &net.Resolver{PreferGo: true, Dial: neverRespond}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	agent := &v1alpha1.RemoteAgent{Spec: fixtures.AgentSpecWithCard("http://finance.example.com")}
+
+	status, _, err := newReconcilerWithPolicy(policy).discover(t.Context(), agent)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	expectConfigured(t, status, metav1.ConditionFalse, "AgentUnreachable", "DNS lookup failed", "the cluster's DNS")
+	assert.Omits(t, "the message", configuredCondition(t, status).Message, "the agent is running")
 }
 
 // supplement is what a card changes about a RemoteAgent that lists its own interfaces.

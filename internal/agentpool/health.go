@@ -244,6 +244,9 @@ func unreachableMessage(result wire.Result) string {
 	if result.Code == wire.CodeProxyFailed {
 		return failure + ": " + result.Detail
 	}
+	if result.Code == wire.CodeNameNotResolved {
+		return failure + ": " + result.Detail + ". " + wire.DNSAdvice
+	}
 	if result.Code == wire.CodeLoginRedirect {
 		return failure + ". Check the credentials in spec.authentication or its Secret"
 	}

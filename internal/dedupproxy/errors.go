@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"strings"
 
@@ -114,6 +115,8 @@ var (
 		"the proxy has no memory for another large message: send the same request again later")
 	errAgent = unavailable(http.StatusBadGateway,
 		"the agent gave no usable response: send the same request again later")
+	errAgentName = unavailable(http.StatusBadGateway,
+		"the proxy can't resolve the agent's name: check its --upstream, and that it can reach the cluster's DNS")
 	errRedirect = unavailable(http.StatusBadGateway,
 		"the agent redirects past the proxy: correct the proxy's --upstream or --agent-url")
 )
@@ -124,6 +127,14 @@ func invalidRequest(status int, text string) *proxyError {
 
 func unavailable(status int, text string) *proxyError {
 	return &proxyError{status: status, class: a2a.ErrServerError, reason: reasonUnavailable, text: text}
+}
+
+// upstreamError returns what the client is told about a failed call to the agent.
+func upstreamError(err error) *proxyError {
+	if errors.As(err, new(*net.DNSError)) {
+		return errAgentName
+	}
+	return errAgent
 }
 
 // rpcCodes maps A2A errors to JSON-RPC error codes.
@@ -153,8 +164,8 @@ func (c *call) writeError(w http.ResponseWriter, r *http.Request, err error) {
 		if r.Context().Err() == nil {
 			c.log().Warn("No usable response from the agent", "path", r.URL.Path, "error", err)
 		}
-		cause = errAgent
-		err = errAgent
+		cause = upstreamError(err)
+		err = cause
 	}
 
 	// An HTTP+JSON task operation was parsed as JSON-RPC only to check it for a smuggled message.

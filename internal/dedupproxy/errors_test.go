@@ -5,6 +5,7 @@ package dedupproxy_test
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
 )
 
 func TestOperatorRecoversAbandonedLegacyCall(t *testing.T) {
@@ -92,4 +94,17 @@ func sendAsOperator(ctx context.Context, client *agentclient.Client, text string
 	msg := a2a.NewMessage(a2a.MessageRoleUser, a2a.NewTextPart(text))
 	msg.ID = "m-1"
 	return client.SendWithoutJournal(ctx, time.Now().Add(patience), &a2a.SendMessageRequest{Message: msg})
+}
+
+func TestProxyReportsThatItCannotResolveTheAgent(t *testing.T) {
+	proxy := startProxy(t, "http://agent", func(c *dedupproxy.Config) {
+		c.Transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+			return nil, &net.DNSError{Name: "agent", Err: "i/o timeout", IsTimeout: true}
+		}
+	})
+
+	got := get(t, proxy+"/.well-known/agent-card.json")
+
+	got.wantStatus(t, http.StatusBadGateway)
+	got.wantMention(t, "can't resolve the agent's name")
 }

@@ -52,6 +52,15 @@ func TestAJobGoesOnlyToAnAgentThatHasJustResponded(t *testing.T) {
 			wantReason:  v1alpha1.ReasonAgentUnreachable,
 			wantMessage: []string{"Check the credentials"},
 		},
+		"points at DNS if the agent's name can't be resolved": {
+			given: func(w *world) {
+				needPing(w)
+				w.AddCall(wire.Ping, wire.Result{Outcome: wire.NotSent, Code: wire.CodeNameNotResolved})
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentUnreachable,
+			wantMessage: []string{"DNS lookup failed", "the cluster's DNS"},
+		},
 		"waits without an attempt while the agent is down": {
 			given: func(w *world) {
 				needPing(w)

@@ -6,6 +6,7 @@ package agentclient
 import (
 	"context"
 	"errors"
+	"net"
 	"net/http"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
@@ -30,6 +31,8 @@ func ClassifyCardError(ctx context.Context, err error) wire.Result {
 		return ambiguous(wire.CodeEgressDenied, err.Error())
 	case ctx.Err() != nil:
 		return ambiguous(cancellationCode(ctx), err.Error())
+	case errors.As(err, new(*net.DNSError)):
+		return ambiguous(wire.CodeNameNotResolved, err.Error())
 	default:
 		return ambiguous(wire.CodeConnectionFailed, err.Error())
 	}

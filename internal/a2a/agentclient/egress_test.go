@@ -90,7 +90,7 @@ func TestNoSpellingOfAMetadataAddressIsReached(t *testing.T) {
 				result := send(t, client)
 
 				assert.Equal(t, "outcome", result.Outcome, wire.NotSent)
-				unresolved := result.Code == "ConnectionFailed" && strings.Contains(result.Detail, "no such host")
+				unresolved := result.Code == "NameNotResolved" && strings.Contains(result.Detail, "no such host")
 				if result.Code != "EgressDenied" && !unresolved {
 					t.Errorf("got %s (%s), want EgressDenied or an unknown host", result.Code, result.Detail)
 				}

@@ -231,6 +231,8 @@ func credentialErrorCode(err error) wire.Code {
 		return wire.CodeCredentialsRefused
 	case errors.As(err, new(*egress.ProxyError)): // on the way to the token endpoint
 		return wire.CodeProxyFailed
+	case errors.As(err, new(*net.DNSError)): // the name of the token endpoint
+		return wire.CodeNameNotResolved
 	default:
 		return wire.CodeCredentialsUnavailable
 	}
@@ -247,7 +249,9 @@ func transportErrorCode(ctx context.Context, err error, sent bool) wire.Code {
 		return wire.CodeEgressDenied
 	case errors.As(err, new(*egress.ProxyError)):
 		return wire.CodeProxyFailed
-	case errors.As(err, new(*net.DNSError)), isDialError(err):
+	case errors.As(err, new(*net.DNSError)):
+		return wire.CodeNameNotResolved
+	case isDialError(err):
 		return wire.CodeConnectionFailed
 	default:
 		return wire.CodeTLSFailed

@@ -34,7 +34,13 @@ func TestMessageIsNotSentWithoutAConnection(t *testing.T) {
 		},
 		"the host is unknown": {
 			option:   withDialError(&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host"}}),
-			wantCode: "ConnectionFailed",
+			wantCode: "NameNotResolved",
+		},
+		"the token endpoint's host is unknown": {
+			option: func(c *Config) {
+				c.Authorize = func(*http.Request) error { return &net.DNSError{Err: "no such host"} }
+			},
+			wantCode: "NameNotResolved",
 		},
 		"the egress policy denies the host": {
 			option:   withDialError(&auth.Error{Message: "agent.example.com is denied; allow it", Cause: egress.ErrDenied}),

@@ -21,8 +21,14 @@ const (
 	// MaxHeaderBytes limits the size of a response header.
 	MaxHeaderBytes = 64 << 10
 
-	userAgent   = "delegation-operator"
-	dialTimeout = 10 * time.Second
+	userAgent = "delegation-operator"
+
+	// dialTimeout limits resolving a name and connecting. Even with proxiedLookupTimeout added, it must be shorter than
+	// the 10 seconds that callers allow for a card, a ping or a token. If their deadline came first, net/http would
+	// discard the dial error, and a silent name server would look like a silent agent. It leaves time for the
+	// resolver's second query, which follows after 5 seconds.
+	dialTimeout      = 7 * time.Second
+	handshakeTimeout = 10 * time.Second
 
 	maxIdleConnsPerHost = 32
 	// idleConnTimeout must be shorter than the 5 seconds after which Node.js and uvicorn close idle connections.
@@ -75,7 +81,7 @@ func (n Network) NewTransport() *http.Transport {
 	return &http.Transport{
 		DialContext:            n.Dial,
 		TLSClientConfig:        n.TLS.Clone(), // net/http modifies NextProtos.
-		TLSHandshakeTimeout:    dialTimeout,
+		TLSHandshakeTimeout:    handshakeTimeout,
 		MaxIdleConnsPerHost:    maxIdleConnsPerHost,
 		IdleConnTimeout:        idleConnTimeout,
 		MaxResponseHeaderBytes: MaxHeaderBytes,

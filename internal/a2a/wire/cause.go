@@ -10,10 +10,14 @@ import (
 	"strings"
 )
 
-// This file has the few words that summarize a failed call.
+// This file has the few words that describe a failed call.
+
+// DNSAdvice is the next step after CodeNameNotResolved.
+const DNSAdvice = "Check the host name, and that the manager can reach the cluster's DNS"
 
 // connectionCauses describes the failures on the way to the agent.
 var connectionCauses = map[Code]string{
+	CodeNameNotResolved:    "DNS lookup failed",
 	CodeConnectionFailed:   "connection failed",
 	CodeBadGateway:         "bad gateway",
 	CodeServiceUnavailable: "service unavailable",
@@ -24,6 +28,12 @@ var connectionCauses = map[Code]string{
 	CodeLoginRedirect:      "login redirect",
 	CodeIntercepted:        "request intercepted",
 	CodeAgentRestarting:    "agent restarting",
+}
+
+// specificCauses replace those of connectionCauses if the error text contains them.
+var specificCauses = map[Code]string{
+	CodeNameNotResolved:  "no such host",
+	CodeConnectionFailed: "connection refused",
 }
 
 // responseCauses describes the failures that leave the outcome of a request in doubt.
@@ -43,12 +53,8 @@ var responseCauses = map[Code]string{
 // Cause returns a short phrase for a failed call, such as "connection refused". It never quotes detail, which is the
 // call's error text. Codes without a phrase, such as InvalidParams, stand for themselves.
 func Cause(code Code, detail string) string {
-	if code == CodeConnectionFailed {
-		for _, dialError := range []string{"connection refused", "no such host"} {
-			if strings.Contains(detail, dialError) {
-				return dialError
-			}
-		}
+	if cause, ok := specificCauses[code]; ok && strings.Contains(detail, cause) {
+		return cause
 	}
 
 	return cmp.Or(connectionCauses[code], responseCauses[code], code, "call failed")

@@ -15,8 +15,9 @@ const (
 	CodeCredentialsUnavailable Code = "CredentialsUnavailable"
 	CodeCredentialsRefused     Code = "CredentialsRefused" // the token endpoint rejected the client
 	CodeEgressDenied           Code = "EgressDenied"
-	CodeProxyFailed            Code = "ProxyFailed"      // the manager's HTTP proxy didn't open a tunnel
-	CodeConnectionFailed       Code = "ConnectionFailed" // name resolution or dialing failed
+	CodeProxyFailed            Code = "ProxyFailed"     // the manager's HTTP proxy didn't open a tunnel
+	CodeNameNotResolved        Code = "NameNotResolved" // the host doesn't exist, or DNS failed or didn't respond
+	CodeConnectionFailed       Code = "ConnectionFailed"
 	CodeTLSFailed              Code = "TLSFailed"
 	CodeHTTP2Unavailable       Code = "HTTP2Unavailable"
 	CodeEndpointNotFound       Code = "EndpointNotFound"

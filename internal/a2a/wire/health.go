@@ -41,6 +41,7 @@ var healthByCode = map[Code]Health{
 
 	CodeEgressDenied:       Down,
 	CodeProxyFailed:        Down,
+	CodeNameNotResolved:    Down,
 	CodeConnectionFailed:   Down,
 	CodeTLSFailed:          Down,
 	CodeHTTP2Unavailable:   Down,
