@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -120,7 +121,19 @@ func (p *Policy) dialDirect(ctx context.Context, network, host, address string) 
 	if denial, ok := errors.AsType[*Denial](err); ok {
 		return nil, denial // The wrapping error would reveal the resolved address.
 	}
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: withoutAddresses(*dnsErr)}
+	}
 	return conn, err
+}
+
+// withoutAddresses removes the name server and the local port from the text of a failed lookup. They vary between
+// lookups, so each retry would rewrite the status of the RemoteAgent and of every job that waits for it.
+func withoutAddresses(err net.DNSError) *net.DNSError {
+	parts := strings.Split(err.Err, ": ")
+	err.Err = parts[len(parts)-1]
+	err.Server = ""
+	return &err
 }
 
 func (p *Policy) dialProxied(ctx context.Context, host, address string) (net.Conn, error) {

@@ -242,3 +242,17 @@ func requireNetworkError[E error](t *testing.T, err error) E {
 	}
 	return cause
 }
+
+func TestFailedLookupNamesNoAddresses(t *testing.T) {
+	refuse := func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.New("read udp 10.0.0.7:46588->10.96.0.10:53: read: connection refused")
+	}
+	policy := newTestPolicy(t, PolicyConfig{Resolver: &net.Resolver{PreferGo: true, Dial: refuse}})
+
+	_, err := policy.DialContext(t.Context(), "tcp", "agent.example.com:80")
+
+	const want = "lookup agent.example.com: connection refused"
+	if got := requireNetworkError[*net.DNSError](t, err).Error(); got != want {
+		t.Errorf("DialContext() = %q, want %q", got, want)
+	}
+}
