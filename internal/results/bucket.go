@@ -212,6 +212,9 @@ func failureMessage(err error) string {
 	if response := minio.ToErrorResponse(err); response.StatusCode != 0 {
 		return fmt.Sprintf("responds with HTTP %d (%.64s)", response.StatusCode, response.Code)
 	}
+	if errors.As(err, new(*net.DNSError)) {
+		return "can't be reached: DNS lookup failed"
+	}
 	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
 		return "doesn't respond in time"
 	}

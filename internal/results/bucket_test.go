@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -263,4 +264,12 @@ func startBucket(t *testing.T) (*Bucket, *fakeS3) {
 	)
 
 	return bucket, fake
+}
+
+func TestSilentNameServerIsNotReportedAsASlowBucket(t *testing.T) {
+	const want = "can't be reached: DNS lookup failed"
+
+	if got := failureMessage(&net.DNSError{Err: "i/o timeout", IsTimeout: true}); got != want {
+		t.Errorf("failureMessage() = %q, want %q", got, want)
+	}
 }
