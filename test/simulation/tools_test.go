@@ -227,6 +227,27 @@ var rejectionScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
 	},
+	"rejection counts after a rebuild although the response to the replay has no history": func(w *world) {
+		s := guardedPayment
+		s.ToolAsksItself = true
+		a := w.setUp(traits{
+			asksWithForm:           true,
+			deduplicates:           true,
+			lookup:                 v1alpha1.LookupNone,
+			holdsResponse:          true,
+			respondsWithoutHistory: true,
+		})
+		a.submitExpecting(s)
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		w.answerForm("rejection", "reject")
+		w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
+
+		w.crashAnd(rebuildFromGit)
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
+		w.expect(w.get(books, "pay").Status.Verdict.AfterRejection, "the verdict of pay doesn't mention the rejection")
+		a.expectTasks("pay", completed)
+	},
 }
 
 // rejectPayment submits the job "pay" to an agent with a form, and rejects its question.
