@@ -46,6 +46,21 @@ func TestUsageOf(t *testing.T) {
 			},
 			want: openCall,
 		},
+		"the attempt of another process is an open send although the job is stalled": {
+			given: func(w *world) {
+				w.JournalAttemptBy("other", 1)
+				w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonJournalInvalid}
+				w.Settle()
+			},
+			want: openCall,
+		},
+		"a stalled job whose call has ended doesn't count": {
+			given: func(w *world) {
+				w.RecordAttempt(1, wire.Ambiguous)
+				w.Agent.Problem = &record.Report{Reason: v1alpha1.ReasonJournalInvalid}
+				w.Settle()
+			},
+		},
 		"an attempt in doubt is a task for a minute after its call has ended": {
 			given: func(w *world) { w.RecordAttempt(1, wire.Ambiguous) },
 			want:  Usage{TaskUntil: stampTimeRoundedUp(start).Add(time.Minute)},

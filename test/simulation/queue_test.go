@@ -101,6 +101,23 @@ var queueScenarios = map[string]func(*world){
 
 		w.expectPhaseAfter(3*time.Minute, "pay-11", v1alpha1.PhaseCompleted) // three rounds of a minute
 	},
+	"rollout doesn't overload an agent with a refinement whose job was deleted": func(w *world) {
+		limited := onlyResponds
+		limited.concurrency = 1
+		limited.limits.MaxInFlight = 1
+		_, a := w.setUpLeader(limited)
+		a.submit(books, script{Name: "draft", Work: time.Second})
+		w.mustAwait(books, "draft", v1alpha1.ReasonCompleted)
+		a.submit(books, script{Name: "final", Work: time.Minute}, refining("draft"))
+		time.Sleep(10 * time.Second) // the send begins
+		a.submit(books, script{Name: "next", Work: time.Second})
+
+		w.deleteAndWait(books, "draft")
+		w.restartManager()
+
+		w.expectPhaseAfter(90*time.Second, "final", v1alpha1.PhaseCompleted)
+		w.expectPhase("next", v1alpha1.PhaseCompleted)
+	},
 	"agent that works on one message at a time makes no job Unknown": func(w *world) {
 		serial := onlyResponds
 		serial.worksSerially = true
