@@ -42,6 +42,39 @@ func (dec *decision) checkNamespace() *record.Report {
 	return nil
 }
 
+// distrustUnconfirmedReferences handles an attempted refinement whose journal fails checkNamespace after a job that it
+// refines has been deleted. Nothing can confirm the ids that the message took from that job, so they must not reach the
+// agent again. A lookup needs only the message's own id, so the task can still be found, and canceled.
+func (dec *decision) distrustUnconfirmedReferences() {
+	if dec.attempt == nil || dec.status.TaskID != "" || dec.checkNamespace() == nil {
+		return
+	}
+
+	i := slices.IndexFunc(dec.Related.Refined, dec.isGoneSinceFirstAttempt)
+	if i < 0 {
+		return
+	}
+
+	dec.lostTarget = dec.spec.Refines[i].Name
+	dec.envelope.References = nil
+	if !record.MayUseContextID(dec.Delegation, dec.envelope.ContextID) {
+		dec.envelope.ContextID = ""
+	}
+}
+
+// isGoneSinceFirstAttempt reports whether a target is missing, or another object has taken its name.
+func (dec *decision) isGoneSinceFirstAttempt(target *record.Summary) bool {
+	return target == nil || target.Created.After(dec.attempt.First)
+}
+
+// checkReferences returns a problem if the message can't be sent again, because its references are unconfirmed.
+func (dec *decision) checkReferences() *record.Report {
+	if dec.lostTarget == "" {
+		return nil
+	}
+	return dec.explain(text.RefinedJobGone, "target", dec.lostTarget)
+}
+
 // distrustCrossNamespaceIDs stops all calls for an attempted message that fails checkNamespace. It also keeps the
 // message's ids out of the status, which the checks for other messages trust.
 func (dec *decision) distrustCrossNamespaceIDs() {

@@ -66,6 +66,10 @@ func (dec jobDecision) requireRefinedJobs() Step {
 	return dec.planHoldOrEnd(dec.checkRefined())
 }
 
+func (dec jobDecision) requireConfirmedReferences() Step {
+	return dec.planHoldOrEnd(dec.checkReferences())
+}
+
 // requireAgentNotSuspended comes after the lookups, so that a job can find its task even at a suspended agent.
 func (dec jobDecision) requireAgentNotSuspended() Step {
 	return dec.planHoldOrEnd(dec.checkSuspension())

@@ -15,6 +15,21 @@ import (
 //
 // Time is virtual. With safeToRepeat, the operator repeats a message at most five times.
 var recoveryScenarios = map[string]func(*world){
+	"refinement whose job was deleted finds its task after a crash": func(w *world) {
+		sender := w.startManager()
+		a := w.startSharedAgent(traits{holdsResponse: true})
+		a.submit(books, script{Name: "draft", Work: time.Second})
+		w.mustAwait(books, "draft", v1alpha1.ReasonCompleted)
+		a.submit(books, script{Name: "final", Work: time.Minute}, refining("draft"))
+		time.Sleep(10 * time.Second) // the send begins
+
+		w.deleteAndWait(books, "draft")
+		sender.crash()
+		w.startManager()
+
+		w.expectEnd(books, "final", 2*time.Minute, v1alpha1.PhaseCompleted)
+		a.expectTasks("final", completed)
+	},
 	"only task in the job's context is bound although it shows no message": func(w *world) {
 		a := w.setUp(traits{hidesHistory: true})
 		w.run(`kubectl patch remoteagent -n platform shared -p '{"spec":{"allowedNamespaces":{"from":"Same"}}}'`)

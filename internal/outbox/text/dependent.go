@@ -55,6 +55,13 @@ var (
 			"send it when {target} {event}",
 	}
 
+	RefinedJobGone = Template{
+		reason:  v1alpha1.ReasonInputChanged,
+		summary: "refined job {target} was deleted",
+		message: "input changed: Delegation {target} in spec.refines was deleted or replaced after the first " +
+			"attempt. Other namespaces use the agent, so the message isn't sent again unless {target} has its task back",
+	}
+
 	RefinesCanceled = Template{
 		reason:  v1alpha1.ReasonRejected,
 		phase:   v1alpha1.PhaseRejected,
