@@ -46,7 +46,11 @@ func (h *history) checkWorkShows(j *job) {
 		}
 
 		if looksUnsent(d) && h.hasSameContent(t, d, v.at) && h.isOnRecord(t, j, v) {
-			h.violate(promiseDone, "%s is %s and unsent at %s, although task %s has its message", j, describe(d), h.when(v.at), t.id)
+			broken := promiseDone
+			if h.senderOf(t) != j {
+				broken = promiseStaysUsed
+			}
+			h.violate(broken, "%s is %s and unsent at %s, although task %s has its message", j, describe(d), h.when(v.at), t.id)
 		}
 		if ends {
 			h.checkAdviceAdmitsRepetition(v, t)

@@ -112,7 +112,7 @@ func (h *history) checkExpiry(j *job) {
 	}
 
 	if d.Spec.TTLSecondsAfterFinished != nil {
-		h.violate(promiseResults, "%s still exists after its TTL", j)
+		h.violate(promiseRetention, "%s still exists after its TTL", j)
 		return
 	}
 
@@ -121,7 +121,7 @@ func (h *history) checkExpiry(j *job) {
 	wasInStatus := j.findFirst(func(d *v1alpha1.Delegation) bool { return d.Status.StoredBytes > 0 }) != nil
 	hasResults := d.Status.StoredBytes > 0 || (hasConfigMap && wasInStatus)
 	if hasResults && d.Spec.Output.TTLSecondsAfterFinished != nil {
-		h.violate(promiseResults, "%s still has its results after their TTL", j)
+		h.violate(promiseRetention, "%s still has its results after their TTL", j)
 	}
 }
 
@@ -381,7 +381,7 @@ func (h *history) checkCapacityIsUsed(a *agent) {
 			freeSince = at
 		case at.Sub(freeSince) > fillsWithin:
 			slices.Sort(usage.others)
-			h.violate(promiseBusy, "%s has had free capacity and a queue from %s to %s; its other jobs are %q",
+			h.violate(usage.promiseOfNoQueue(), "%s has had free capacity and a queue from %s to %s; its other jobs are %q",
 				a.key, h.when(freeSince), h.when(at), slices.Compact(usage.others))
 			return
 		}
@@ -397,6 +397,16 @@ type agentUsage struct {
 	queued  int32
 	// others describes the jobs that are neither active nor queued.
 	others []string
+	// hasStalledJob is true if one of the others needs a user.
+	hasStalledJob bool
+}
+
+// promiseOfNoQueue returns the promise that a queue below the task limit breaks.
+func (u agentUsage) promiseOfNoQueue() promise {
+	if u.hasStalledJob {
+		return promiseUnblocked
+	}
+	return promiseBusy
 }
 
 func (h *history) usageAt(a *agent, at time.Time) agentUsage {
@@ -417,6 +427,7 @@ func (h *history) usageAt(a *agent, at time.Time) agentUsage {
 			usage.queued++
 		default:
 			usage.others = append(usage.others, describe(d))
+			usage.hasStalledJob = usage.hasStalledJob || needsAttention(d)
 		}
 	}
 	return usage

@@ -93,12 +93,12 @@ func (h *history) checkRemoval(j *job, d *v1alpha1.Delegation, at time.Time, exp
 	oldRun := d.Labels[v1alpha1.ScheduleLabel] != "" && d.Status.Phase.Finished()
 	due := expired || oldRun || h.followsDeletedJob(d, at)
 	if !due {
-		h.violate(promiseResults, "%s is deleted at %s, before its time", j, h.when(at))
+		h.violate(promiseRetention, "%s is deleted at %s, before its time", j, h.when(at))
 	}
 
 	for _, other := range h.jobs {
 		if other.needsAt(j, at) || other.dependsOnQuestionAt(d, at) {
-			h.violate(promiseResults, "%s is deleted at %s, although %s needs it", j, h.when(at), other)
+			h.violate(promiseRetention, "%s is deleted at %s, although %s needs it", j, h.when(at), other)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (h *history) checkRepliesAreRemoved(j *job) {
 	for _, other := range h.jobs {
 		remains := other.at(h.end) != nil && other.findDeletion() == nil
 		if remains && isRemovableReply(other.at(deletion.at), j.last()) {
-			h.violate(promiseResults, "%s outlives its job", other)
+			h.violate(promiseRetention, "%s outlives its job", other)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func (h *history) checkSummary(j *job, d *v1alpha1.Delegation) {
 		h.violate(promiseTruth, "the summary of %s has a command: %s", j, summary)
 	}
 	if message := d.Status.Message(); strings.Contains(message, "kubectl ") {
-		h.violate(promiseTruth, "the condition of %s has a command: %s", j, message)
+		h.violate(promiseNoCommand, "the condition of %s has a command: %s", j, message)
 	}
 }
 
