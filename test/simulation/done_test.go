@@ -39,23 +39,37 @@ func (h *history) checkWorkShows(j *job) {
 			continue
 		}
 
-		// The operator has to believe a gateway that rejects a message after forwarding it.
 		t := h.findWork(j, v.at)
-		if t == nil || t.agent.hasRefused(t.messageID, http.StatusBadRequest, v.at) {
+		if t == nil {
 			continue
 		}
 
-		if looksUnsent(d) && h.hasSameContent(t, d, v.at) && h.isOnRecord(t, j, v) {
-			broken := promiseDone
-			if h.senderOf(t) != j {
-				broken = promiseStaysUsed
-			}
-			h.violate(broken, "%s is %s and unsent at %s, although task %s has its message", j, describe(d), h.when(v.at), t.id)
-		}
+		h.checkWorkLooksSent(j, v, t)
 		if ends {
 			h.checkAdviceAdmitsRepetition(v, t)
 		}
 	}
+}
+
+// checkWorkLooksSent checks that a job doesn't report its message as unsent if a task has that message.
+func (h *history) checkWorkLooksSent(j *job, v *version, t *task) {
+	d := v.delegation
+	if !looksUnsent(d) || !h.hasSameContent(t, d, v.at) {
+		return
+	}
+
+	broken := promiseDone
+	if h.senderOf(t) != j {
+		broken = promiseStaysUsed
+	}
+
+	e := cmp.Or(excuseForFalseRefusal(t, v.at), excuseNoRecord.when(!h.isOnRecord(t, j, v)))
+	h.violateUnless(e, broken, "%s is %s and unsent at %s, although task %s has its message", j, describe(d), h.when(v.at), t.id)
+}
+
+// excuseForFalseRefusal allows for a gateway that rejects a message after forwarding it. The operator has to believe it.
+func excuseForFalseRefusal(t *task, at time.Time) excuse {
+	return excuseFalseRefusal.when(t.agent.hasRefused(t.messageID, http.StatusBadRequest, at))
 }
 
 // findWork returns the latest task before a time that has the id of a job's current message, whichever Delegation has
@@ -152,6 +166,7 @@ func (h *history) checkAdviceAdmitsRepetition(v *version, t *task) {
 
 	next := screen.NextStep(state.Prompt{}, v.delegation, h.listDelegations(v.key.namespace, v.at))
 	if startsWork.MatchString(next.Advice+next.Command) && !admitsRepetition.MatchString(next.Advice) {
-		h.violate(promiseDone, "%s is %s at %s, and suggests %q despite task %s", v.key, describe(v.delegation), h.when(v.at), next, t.id)
+		h.violateUnless(excuseForFalseRefusal(t, v.at), promiseDone,
+			"%s is %s at %s, and suggests %q despite task %s", v.key, describe(v.delegation), h.when(v.at), next, t.id)
 	}
 }

@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -218,7 +219,7 @@ func (h *history) checkVerdict(j *job, old *v1alpha1.Delegation, v *version) {
 	}
 
 	isRecordedOutcome := d.Status.TaskID == "" && journalField(d, "predecessor.phase").Exists()
-	if t != nil && !isRecordedOutcome && !h.mayMissEvidence(j, t, v) {
+	if t != nil && !isRecordedOutcome {
 		h.checkReasonOfFailure(j, t, v)
 	}
 }
@@ -228,14 +229,16 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	d := v.delegation
 	ranExpectedTool := expectsTool(d) && t.hasRunToolAt(v.at)
 
-	var isTrue bool
+	var isTrue, needsHistory bool
 	switch d.Status.Reason() {
 	case v1alpha1.ReasonExpectationNotMet:
-		isTrue = !t.hasPaidAt(v.at) || !expectsPayment(d) || t.agent.neverShowsHistory()
+		isTrue = !t.hasPaidAt(v.at) || !expectsPayment(d)
+		needsHistory = true
 	case v1alpha1.ReasonApprovalRejected:
 		isTrue = t.isRejected() && !ranExpectedTool
 	case v1alpha1.ReasonFailedAfterWork:
-		isTrue = ranExpectedTool || (expectsTool(d) && t.agent.neverShowsHistory())
+		isTrue = ranExpectedTool
+		needsHistory = expectsTool(d)
 	case v1alpha1.ReasonFailed:
 		isTrue = !ranExpectedTool
 	case v1alpha1.ReasonDeadlineExceeded:
@@ -244,9 +247,16 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 		return
 	}
 
-	if !isTrue {
-		h.violate(promiseTruth, "the tool of task %s returns %v, and %s says at %s: %s", t.id, t.payment(), j, h.when(v.at), d.Status.Message())
+	if isTrue {
+		return
 	}
+
+	e := cmp.Or(
+		excuseForgottenTask.when(h.mayMissEvidence(j, t, v)),
+		excuseNoHistory.when(needsHistory && t.agent.neverShowsHistory()),
+	)
+	h.violateUnless(e, promiseTruth,
+		"the tool of task %s returns %v, and %s says at %s: %s", t.id, t.payment(), j, h.when(v.at), d.Status.Message())
 }
 
 // mayMissEvidence reports whether the operator had seen a task complete, and couldn't read its results before the agent lost it.
@@ -283,14 +293,21 @@ func (h *history) hasTaskFor(messageID string, v *version) bool {
 func (h *history) checkWorkIsNotRepeated(t *task, earlier []*task) {
 	for _, previous := range earlier {
 		isRetried := previous.agent == t.agent && nextRetryID(previous.messageID) == t.messageID
-		if !isRetried || previous.isRepeated || !previous.hasPaidAt(t.began()) {
+		if !isRetried || !previous.hasPaidAt(t.began()) {
 			continue
 		}
 
 		sender := h.senderOf(t)
-		if d := sender.last(); expectsTool(d) && !mayRunTwice(d) && !h.wasForced(previous.messageID, t.began()) {
-			h.violate(promiseWorkOnce, "%s starts task %s at %s, although %s has paid", sender, t.id, h.when(t.began()), previous.id)
+		if !expectsTool(sender.last()) {
+			continue
 		}
+
+		e := cmp.Or(
+			excuseForced.when(h.wasForced(previous.messageID, t.began())),
+			excuseSafeToRepeat.when(mayRunTwice(sender.last())),
+			excuseRepeated.when(previous.isRepeated),
+		)
+		h.violateUnless(e, promiseWorkOnce, "%s starts task %s at %s, although %s has paid", sender, t.id, h.when(t.began()), previous.id)
 	}
 }
 

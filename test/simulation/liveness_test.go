@@ -175,7 +175,7 @@ func (h *history) checkStepShows(t *task, index int) {
 
 	j := h.senderOf(t)
 	d := j.unfinishedAt(due)
-	if d == nil || !h.isExpectedToReport(d, t, due) {
+	if d == nil || !isFollowing(d, t) || d.DeletionTimestamp != nil {
 		return
 	}
 
@@ -183,7 +183,8 @@ func (h *history) checkStepShows(t *task, index int) {
 	isShown := d.Status.State == s.state && (s.state.Terminal() || len(d.Status.Questions) > earlierQuestions)
 	waitsForStore := h.hasUnstoredResults(d, due) && s.at.Before(h.storeDownUntil.Add(recoversWithin))
 	if !isShown && !waitsForStore {
-		h.violate(promisePrompt, "task %s is %s at %s, and %s is still %s at %s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due))
+		h.violateUnless(h.excuseForUnboundTask(d, t, due), promisePrompt,
+			"task %s is %s at %s, and %s is still %s at %s", t.id, s.state, h.when(s.at), j, describe(d), h.when(due))
 	}
 }
 
@@ -213,19 +214,21 @@ func looksUpRarely(d *v1alpha1.Delegation, at time.Time) bool {
 	return d.Status.Phase == v1alpha1.PhaseUnknown && d.Status.TaskID == "" && isOverdue
 }
 
-// isExpectedToReport reports whether an unfinished Delegation has to show the changes of a task at a time.
-func (h *history) isExpectedToReport(d *v1alpha1.Delegation, t *task, at time.Time) bool {
-	if !isFollowing(d, t) || d.DeletionTimestamp != nil {
-		return false
-	}
+// excuseForUnboundTask returns why an unfinished Delegation may not have found its task by a time.
+func (h *history) excuseForUnboundTask(d *v1alpha1.Delegation, t *task, at time.Time) excuse {
 	if d.Status.TaskID != "" {
-		return true
+		return noExcuse
 	}
 
 	// Only a user can find the task of a lost response at an agent that neither deduplicates nor lists.
 	isUnrecoverable := !t.agent.deduplicates && t.agent.lookup == v1alpha1.LookupNone && h.wasHarmed(t.messageID, at)
 	awaitsResend := mayRunTwice(d) && journalField(d, "started").Time().After(t.began())
-	return !isUnrecoverable && !awaitsResend && !h.isWrittenOff(t, at)
+
+	return cmp.Or(
+		excuseForced.when(h.isWrittenOff(t, at)),
+		excuseSafeToRepeat.when(awaitsResend),
+		excuseOnlyResponse.when(isUnrecoverable),
+	)
 }
 
 // lastRolloutBetween returns when a manager was last terminated during an interval, or its start if none was.
@@ -334,19 +337,16 @@ func (h *history) checkDuplicateIsReported(t *task) {
 		return
 	}
 
-	j := h.senderOf(t)
-	if t.agent.limits.RequestsPerMinute > 0 && h.wasDrained(j, t) {
-		return // a draining manager leaves a low rate limit to its successor, and skips the search
-	}
-
 	isListed := t.agent.lookup != v1alpha1.LookupNone && t.forgottenAt.IsZero()
 	if !isListed || t.began().Before(h.recoveredAt(t.agent)) {
 		return
 	}
 
+	j := h.senderOf(t)
 	status := &j.last().Status
 	if status.TaskID == t.id && len(status.Delivery.Duplicates) == 0 {
-		h.violate(promiseTruth, "%s doesn't report the second task of a repeated message", j)
+		e := excuseDrain.when(t.agent.limits.RequestsPerMinute > 0 && h.wasDrained(j, t))
+		h.violateUnless(e, promiseTruth, "%s doesn't report the second task of a repeated message", j)
 	}
 }
 

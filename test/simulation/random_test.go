@@ -17,12 +17,12 @@ var (
 	durationFlag  = flag.Duration("duration", 0, "how long TestRandomSchedules plays, instead of -schedules")
 )
 
-// TestRandomSchedules plays the schedules of consecutive seeds, until one breaks a promise.
+// TestRandomSchedules plays the schedules of consecutive seeds. It continues after a failure, unless -failfast is set.
 func TestRandomSchedules(t *testing.T) {
 	began := time.Now()
 	played := 0
 
-	for !t.Failed() && needsMoreSchedules(played, time.Since(began)) {
+	for !failsFast(t) && needsMoreSchedules(played, time.Since(began)) {
 		seed := *seedFlag + uint64(played)
 		play(t, seed, inventSchedule).failIfBroken(t, seed)
 		played++

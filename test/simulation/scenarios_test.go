@@ -5,9 +5,7 @@ package simulation
 
 import (
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -29,7 +27,7 @@ func TestScenarios(t *testing.T) {
 			for i := range *seedsFlag {
 				seed := *seedFlag + i
 				play(t, seed, scenarios[name]).failIfBroken(t, seed)
-				if t.Failed() {
+				if failsFast(t) {
 					return
 				}
 			}
@@ -99,16 +97,6 @@ func mergeScenarios(groups ...map[string]func(*world)) map[string]func(*world) {
 		maps.Copy(scenarios, group)
 	}
 	return scenarios
-}
-
-// failIfBroken prints the trace of this run, because a second run with the same seed may differ.
-func (o outcome) failIfBroken(t *testing.T, seed uint64) {
-	t.Helper()
-
-	if len(o.violations) > 0 {
-		t.Errorf("seed %d breaks %s\nto repeat it: go test ./test/simulation -run \"^%s$\" -seed=%d -schedules=1\n%s",
-			seed, o.violations[0], regexp.QuoteMeta(t.Name()), seed, strings.Join(o.trace, "\n"))
-	}
 }
 
 // setUp starts a manager, and an agent that all namespaces share unless it is private.

@@ -161,14 +161,15 @@ func (h *history) checkTaskAgainstSibling(t *task) {
 
 	for _, other := range h.tasks {
 		isEarlierAtSibling := other.agent == t.agent.sibling && other.began().Before(began)
-		if !isEarlierAtSibling || h.isWrittenOff(other, began) {
+		if !isEarlierAtSibling {
 			continue
 		}
 
 		if other.messageID == t.messageID {
-			h.violate(promiseOwnAgent, "message %s has the tasks %s and %s", t.messageID, other.id, t.id)
-		} else if other.contextID == t.contextID && h.isKnownToBeOpen(other, began) {
-			h.violate(promiseContext, "task %s begins at %s while %s is open in the same context", t.id, h.when(began), other.id)
+			h.violateUnless(excuseForced.when(h.isWrittenOff(other, began)), promiseOwnAgent,
+				"message %s has the tasks %s and %s", t.messageID, other.id, t.id)
+		} else if h.isKnownToBeOpen(other, began) {
+			h.checkContextIsFree(t, other)
 		}
 	}
 }

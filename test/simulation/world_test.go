@@ -56,7 +56,9 @@ func TestMain(m *testing.M) {
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(2 << 30)
 
-	os.Exit(m.Run())
+	exitCode := m.Run()
+	census.print(os.Stdout)
+	os.Exit(exitCode)
 }
 
 // discardingRegistry lets each manager register its gauges.
@@ -156,6 +158,7 @@ type faults struct {
 type outcome struct {
 	trace      []string
 	violations []violation
+	excused    map[excused]bool
 }
 
 // play runs a scenario in a bubble. Then the on-call user takes over until all work has ended, and the oracle checks
@@ -167,6 +170,7 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 	loadKinds()
 	seedLibraries(seed)
 
+	var h *history
 	w := &world{seed: seed, rolls: map[string]int{}, faults: faults{maxWatchLag: 20 * time.Millisecond}}
 	synctest.Test(t, func(t *testing.T) {
 		w.startCluster(t)
@@ -175,7 +179,8 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 		w.users.Wait()
 		w.beOnCall()
 
-		for _, v := range brokenPromises(w.readHistory()) {
+		h = w.readHistory()
+		for _, v := range brokenPromises(h) {
 			w.report(v)
 		}
 
@@ -185,7 +190,7 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 	if *traceFlag {
 		t.Logf("seed %d\n%s", seed, strings.Join(w.trace, "\n"))
 	}
-	return outcome{trace: w.trace, violations: w.violations}
+	return outcome{trace: w.trace, violations: w.violations, excused: h.excused}
 }
 
 // collectGarbageIfNeeded runs between schedules, because a collection during one would reorder its goroutines. The
