@@ -51,7 +51,7 @@ func (s *sim) checkOneTask(acceptance *acceptedMessage) {
 	}
 }
 
-// checkContextIsFree checks that an agent can't take a message for the reply to another task.
+// checkContextIsFree is P22: an agent must not be able to take a message for the reply to another task.
 func (s *sim) checkContextIsFree(acceptance *acceptedMessage) {
 	plan := &s.plan.agent
 

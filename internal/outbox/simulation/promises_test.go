@@ -37,7 +37,7 @@ const (
 	promiseOwnResult    = "P4: no result of another message"
 	promiseFound        = "no result that the agent shows is lost"
 	promiseDeadline     = "a deadline alone ends no task"
-	promiseContext      = "no message enters a context in which another task is unfinished"
+	promiseContext      = "P22: no message enters a context in which another task is unfinished"
 	promiseEvidence     = "P17: a job completes only with its evidence, a user's decision or a receipt's outcome"
 	promiseNoRerun      = "P18: an unmet expectation causes no send"
 	promiseWorkOnce     = "P19: no retry without consent follows the work of an expected tool"
