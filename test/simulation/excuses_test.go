@@ -3,6 +3,8 @@
 
 package simulation
 
+import "github.com/delegation-dev/delegation-operator/test/util/census"
+
 // excuse is a circumstance in which the oracle accepts what would otherwise break a promise. A run counts how often it
 // uses each one, so that a wider excuse gets noticed.
 type excuse string
@@ -46,17 +48,11 @@ func (e excuse) when(applies bool) excuse {
 	return noExcuse
 }
 
-// excused is a promise that an excuse has kept from being broken.
-type excused struct {
-	excuse  excuse
-	promise promise
-}
-
 // violateUnless reports a violation, or records the use of an excuse if there is one.
 func (h *history) violateUnless(e excuse, p promise, format string, args ...any) {
 	if e == noExcuse {
 		h.violate(p, format, args...)
 		return
 	}
-	h.excused[excused{e, p}] = true
+	h.excuses = append(h.excuses, census.Excuse{Promise: string(p), Reason: string(e)})
 }

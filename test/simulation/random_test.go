@@ -22,7 +22,7 @@ func TestRandomSchedules(t *testing.T) {
 	began := time.Now()
 	played := 0
 
-	for !failsFast(t) && needsMoreSchedules(played, time.Since(began)) {
+	for !outcomes.ShouldStop() && needsMoreSchedules(played, time.Since(began)) {
 		seed := *seedFlag + uint64(played)
 		play(t, seed, inventSchedule).failIfBroken(t, seed)
 		played++

@@ -27,7 +27,7 @@ func TestScenarios(t *testing.T) {
 			for i := range *seedsFlag {
 				seed := *seedFlag + i
 				play(t, seed, scenarios[name]).failIfBroken(t, seed)
-				if failsFast(t) {
+				if outcomes.ShouldStop() {
 					return
 				}
 			}

@@ -22,6 +22,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/delegation-dev/delegation-operator/test/util/census"
 	"github.com/go-logr/logr"
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
@@ -57,7 +58,7 @@ func TestMain(m *testing.M) {
 	debug.SetMemoryLimit(2 << 30)
 
 	exitCode := m.Run()
-	census.print(os.Stdout)
+	fmt.Print(outcomes.Summary())
 	os.Exit(exitCode)
 }
 
@@ -158,7 +159,7 @@ type faults struct {
 type outcome struct {
 	trace      []string
 	violations []violation
-	excused    map[excused]bool
+	excuses    []census.Excuse
 }
 
 // play runs a scenario in a bubble. Then the on-call user takes over until all work has ended, and the oracle checks
@@ -190,7 +191,7 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 	if *traceFlag {
 		t.Logf("seed %d\n%s", seed, strings.Join(w.trace, "\n"))
 	}
-	return outcome{trace: w.trace, violations: w.violations, excused: h.excused}
+	return outcome{trace: w.trace, violations: w.violations, excuses: h.excuses}
 }
 
 // collectGarbageIfNeeded runs between schedules, because a collection during one would reorder its goroutines. The

@@ -7,6 +7,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/delegation-dev/delegation-operator/test/util/census"
 )
 
 // The promises that the simulation checks. A number is that of the row in docs/contributing/promises.md which makes the promise. The
@@ -70,7 +72,7 @@ func (s *sim) violateUnless(exception excuse, promise, format string, args ...an
 	detail := fmt.Sprintf(format, args...)
 	exception = cmp.Or(exception, s.waiverOf(promise))
 	if exception != "" {
-		s.excuses = append(s.excuses, fmt.Sprintf("%s (%s)", exception, promise))
+		s.excuses = append(s.excuses, census.Excuse{Promise: promise, Reason: string(exception)})
 		s.trace("", "", "not promised, because %s: %s", exception, detail)
 		return
 	}

@@ -22,6 +22,7 @@ func TestSimulationNeedsEachRule(t *testing.T) {
 		t.Run(rule.removal.Name, func(t *testing.T) {
 			binary.RequireFound(t, rule.removal,
 				"-test.run=TestSimulation$",
+				"-test.failfast",
 				fmt.Sprint("-seed=", rule.firstSeed),
 				fmt.Sprint("-schedules=", searchLimit),
 				"-promise="+rule.wantBroken,

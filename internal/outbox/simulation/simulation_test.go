@@ -5,6 +5,7 @@ package simulation
 
 import (
 	"flag"
+	"fmt"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -21,7 +22,8 @@ var (
 	promiseFlag   = flag.String("promise", "", "the only promise that TestSimulation checks")
 )
 
-// TestSimulation plays many schedules of faults against the decision and checks its promises. To see one schedule:
+// TestSimulation plays many schedules of faults against the decision and checks its promises. It continues after a failure, unless
+// -failfast is set. To see one schedule:
 //
 //	go test ./internal/outbox/simulation -run 'TestSimulation$' -seed=123 -schedules=1 -v
 func TestSimulation(t *testing.T) {
@@ -49,7 +51,11 @@ func TestSimulation(t *testing.T) {
 		outcomes.Add(s.outcome())
 		return !outcomes.ShouldStop()
 	})
-	outcomes.Report(t, "go test ./internal/outbox/simulation -run 'TestSimulation$' -seed=%d -schedules=1 -v")
+
+	t.Log(outcomes.Summary())
+	if outcomes.Failures() > 0 {
+		t.Fail()
+	}
 }
 
 // playSeeds plays consecutive seeds on all cores. It passes each finished schedule to report, one at a time, and starts no further one
@@ -91,7 +97,8 @@ func playSeeds(firstSeed uint64, count int, hooks defectHooks, report func(*sim)
 func (s *sim) outcome() census.Outcome {
 	outcome := census.Outcome{Seed: s.seed, Excuses: s.excuses}
 	if s.violation != nil {
-		outcome.Broken = []string{s.violation.promise + ": " + s.violation.detail}
+		outcome.Broken = fmt.Sprintf("%q: %s", s.violation.promise, s.violation.detail)
+		outcome.Command = fmt.Sprintf("go test ./internal/outbox/simulation -run 'TestSimulation$' -seed=%d -schedules=1 -v", s.seed)
 	}
 	return outcome
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/test/util/census"
 )
 
 const (
@@ -53,7 +54,7 @@ type sim struct {
 
 	violation *brokenPromise
 	// excuses has an entry for each broken promise that an exception has excused.
-	excuses []string
+	excuses []census.Excuse
 	// tracing is true if the transcript is kept.
 	tracing    bool
 	transcript []string

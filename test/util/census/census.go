@@ -6,76 +6,84 @@
 package census
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"testing"
 )
 
 // Outcome is the result of one schedule.
 type Outcome struct {
 	Seed uint64
-	// Broken describes each broken promise. It is empty if the seed passes.
-	Broken []string
-	// Excuses are those that the oracle has used. They may repeat.
-	Excuses []string
+	// Broken names the broken promise, and tells what happened. It is empty if the seed passes.
+	Broken string
+	// Command plays the schedule again.
+	Command string
+	// Excuses may list an excuse more than once.
+	Excuses []Excuse
 }
 
-// Census counts outcomes. The zero value is ready to use, and is safe for concurrent use.
+// Excuse is a promise that didn't hold, with the circumstance in which an oracle accepts that.
+type Excuse struct {
+	Promise string
+	Reason  string
+}
+
+// Census counts outcomes. The zero value is ready to use. It isn't safe for concurrent use.
 type Census struct {
-	mu       sync.Mutex
 	played   int
 	failures []Outcome
-	excuses  map[string]int
+	// excused counts the schedules that have used each excuse.
+	excused map[Excuse]int
 }
 
 // Add counts the outcome of a schedule.
 func (c *Census) Add(outcome Outcome) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
 	c.played++
-	if len(outcome.Broken) > 0 {
+	if outcome.Broken != "" {
 		c.failures = append(c.failures, outcome)
 	}
 
-	if c.excuses == nil {
-		c.excuses = map[string]int{}
+	used := map[Excuse]int{}
+	for _, excuse := range outcome.Excuses {
+		used[excuse] = c.excused[excuse] + 1
 	}
-	for _, excuse := range slices.Compact(slices.Sorted(slices.Values(outcome.Excuses))) {
-		c.excuses[excuse]++
+
+	if c.excused == nil {
+		c.excused = map[Excuse]int{}
 	}
+	maps.Copy(c.excused, used)
 }
 
-// ShouldStop reports whether the remaining seeds are skipped, which only go test -failfast asks for.
-func (c *Census) ShouldStop() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// Failures returns the number of schedules that have broken a promise.
+func (c *Census) Failures() int {
+	return len(c.failures)
+}
 
+// ShouldStop reports whether the remaining seeds are skipped, because one has failed and go test has -failfast.
+func (c *Census) ShouldStop() bool {
 	return len(c.failures) > 0 && flag.Lookup("test.failfast").Value.String() == "true"
 }
 
-// Report logs in how many schedules each excuse was used, and fails the test with each failing seed. replay is the
-// command that plays one seed again, with %d for the seed.
-func (c *Census) Report(t testing.TB, replay string) {
-	t.Helper()
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// Summary lists the excuses, the most frequent one first, and then each failing seed. It is empty before the first Add.
+func (c *Census) Summary() string {
+	if c.played == 0 {
+		return ""
+	}
+
+	var excuses []string
+	for excuse, count := range c.excused {
+		excuses = append(excuses, fmt.Sprintf("%7d excused from %q, because %s\n", count, excuse.Promise, excuse.Reason))
+	}
+	slices.Sort(excuses)
+	slices.Reverse(excuses)
 
 	var summary strings.Builder
-	fmt.Fprintf(&summary, "%d of %d schedules failed. Schedules by excuse:", len(c.failures), c.played)
-	for _, excuse := range slices.Sorted(maps.Keys(c.excuses)) {
-		fmt.Fprintf(&summary, "\n%7d  %s", c.excuses[excuse], excuse)
-	}
-	t.Log(summary.String())
-
-	slices.SortFunc(c.failures, func(a, b Outcome) int { return cmp.Compare(a.Seed, b.Seed) })
+	fmt.Fprintf(&summary, "Of %d schedules, %d broke a promise.\n", c.played, len(c.failures))
+	summary.WriteString(strings.Join(excuses, ""))
 	for _, failure := range c.failures {
-		broken := strings.Join(failure.Broken, "\nand ")
-		t.Errorf("seed %d breaks %s\nto repeat it: %s", failure.Seed, broken, fmt.Sprintf(replay, failure.Seed))
+		fmt.Fprintf(&summary, "seed %d breaks %s\n  to repeat it: %s\n", failure.Seed, failure.Broken, failure.Command)
 	}
+	return summary.String()
 }
