@@ -188,6 +188,9 @@ linters:
     - linters: [lll]
       path: _test\.go
       source: '^\s*("[^"\s]+"|`[^`\s]+`)[,)]*$'
+    # make rename can lengthen a line with the API group, plain or in a regular expression, or with the repository.
+    - linters: [lll]
+      source: 'a2a\.delegation\.dev|a2a\\\.|/delegation-dev/delegation-operator'
     # Kubebuilder markers can't be wrapped.
     - linters: [lll]
       source: ^\s*// \+

@@ -38,7 +38,12 @@ def kubectl_as_admin(*args, stdin=None):
 
 def create_job_without_store(name, script):
     spec = {"agentRef": {"name": "scripted"}, "message": {"parts": [{"text": script}]}, "output": {"store": "None"}}
-    job = {"apiVersion": "a2a.delegation.dev/v1alpha1", "kind": "Delegation", "metadata": {"name": name}, "spec": spec}
+    job = {
+        "apiVersion": "a2a.delegation.dev/v1alpha1",
+        "kind": "Delegation",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
     kubectl_as_admin("create", "--filename=-", stdin=json.dumps(job))
 
 
