@@ -155,7 +155,33 @@ ln -s "$ROOT"/{Makefile,Dockerfile} .
 go() { test "$1" = install; test -f "$ROOT/$2/main.go"; }
 `
 
-// requirePushedImage fails unless the manager's Deployment has the image that the commands have pushed.
+// releaseStubs replace what a release publishes with its source in the checkout. They accept only the chart's version.
+// The docs use them after make prepare-release.
+const releaseStubs = `
+version=$(sed -n 's/^version: //p' charts/delegation-operator/Chart.yaml)
+downloads=` + releases + `/download/v$version
+published_image=` + publicRegistry + `/delegation-operator/manager:$version
+helm() {
+	if [[ "${*:3:3}" == "oci://` + publicRegistry + `/charts/delegation-operator --version $version" ]]; then
+		echo "$published_image" >pushed
+		set -- "$1" "$2" charts/delegation-operator "${@:6}"
+	fi
+	[[ $* != *oci://* ]] || { echo "the release has no such chart: $*" >&2; return 1; }
+	command helm "$@"
+}
+kubectl() {
+	case $* in
+	"krew install --no-update-index --manifest-url $downloads/delegation.yaml") ;;
+	"apply --server-side -f $downloads/install.yaml")
+		echo "$published_image" >pushed
+		command kubectl apply --server-side -k config/default ;;
+	*https://*) echo "the release has no such file: $*" >&2; return 1 ;;
+	*) command kubectl "$@" ;;
+	esac
+}
+`
+
+// requirePushedImage fails unless the manager's Deployment has the image that the commands or the release have pushed.
 const requirePushedImage = `
 kubectl get deployment -n delegation-operator-system ` + deployment + ` -o jsonpath='{..image}' | grep -Fxf pushed
 `
@@ -199,7 +225,7 @@ func TestTheDocumentedCommands(t *testing.T) {
 			}
 			cluster := startControlPlane(t)
 
-			runShell(t, checkout, stubs+script, "KUBECONFIG="+cluster.kubeconfig, "ROOT="+harness.Root(t))
+			runShell(t, checkout, stubs+releaseStubs+script, "KUBECONFIG="+cluster.kubeconfig, "ROOT="+harness.Root(t))
 		})
 	}
 }
