@@ -39,7 +39,7 @@ const (
 	imageUser      = "65532:65532"
 )
 
-var releaseGo = flag.String("release", "", "the Go version of TestRelease, which needs root, buildah and docker-registry")
+var releaseGo = flag.String("release", "", "the Go version of a release, whose tests need root, buildah and docker-registry")
 
 // rehearsal is a release to a local registry, signed with a local key.
 type rehearsal struct {
@@ -50,7 +50,8 @@ type rehearsal struct {
 }
 
 // TestRelease runs make release, installs the result as the release notes say, and completes a Delegation with the image.
-// It builds the image for this machine's architecture, unless ARCHITECTURES lists others.
+// It builds the image for this machine's architecture, unless ARCHITECTURES lists others. It needs a prepared checkout,
+// so TestPreparedCopy runs it.
 func TestRelease(t *testing.T) {
 	if *releaseGo == "" {
 		t.Skip("run make test-release")
@@ -58,8 +59,8 @@ func TestRelease(t *testing.T) {
 
 	t.Setenv("ARCHITECTURES", cmp.Or(os.Getenv("ARCHITECTURES"), runtime.GOARCH))
 	t.Setenv("ROOT", harness.Root(t))
-	r := &rehearsal{t: t, dir: t.TempDir(), registry: startRegistry(t)}
-	r.version = runShell(t, chart(t), "yq .version Chart.yaml")
+	r := &rehearsal{t: t, dir: t.TempDir(), version: runShell(t, chart(t), "yq .version Chart.yaml")}
+	r.startServer()
 	t.Setenv("REGISTRY", r.registry)
 	t.Setenv("VERSION", r.version)
 
@@ -69,7 +70,7 @@ func TestRelease(t *testing.T) {
 		r.checkImage(architecture)
 	}
 
-	r.createKrewIndex()
+	r.prepareKrew()
 	cluster := startControlPlane(t)
 	s := cluster.Space(t)
 	agent := harness.StartAgent(t)
@@ -92,10 +93,14 @@ func TestRelease(t *testing.T) {
 	r.expect(`go version "$KREW_ROOT/bin/kubectl-delegation" | cut -d ' ' -f 2`, *releaseGo)
 }
 
-// run runs a script, with the local registry in place of the public one.
+// run runs a script, with the local server in place of the public registry and of GitHub's releases.
 func (r *rehearsal) run(script string) string {
 	r.t.Helper()
-	return runShell(r.t, r.dir, strings.ReplaceAll(script, publicRegistry, r.registry))
+	return runShell(r.t, r.dir, r.localize(script))
+}
+
+func (r *rehearsal) localize(text string) string {
+	return strings.NewReplacer(publicRegistry, r.registry, releases, "https://"+r.registry+"/releases").Replace(text)
 }
 
 func (r *rehearsal) expect(script, want string) {
@@ -105,10 +110,9 @@ func (r *rehearsal) expect(script, want string) {
 	}
 }
 
-// startRegistry serves an OCI registry and the files of dist/release over HTTPS, and returns the address.
-func startRegistry(t *testing.T) string {
-	t.Helper()
-
+// startServer serves an OCI registry and the release's files over HTTPS.
+func (r *rehearsal) startServer() {
+	t := r.t
 	backend := &url.URL{Scheme: "http", Host: harness.FreeAddress(t)}
 	harness.StartProcess(t, "docker-registry", "serve", writeFile(t, "registry.yaml", fmt.Sprintf(`version: 0.1
 log: {level: error, accesslog: {disabled: true}}
@@ -122,15 +126,16 @@ http: {addr: %q, relativeurls: true}`, t.TempDir(), backend.Host)))
 		return response.Body.Close() == nil, ""
 	})
 
+	downloads := "/releases/download/v" + r.version + "/"
 	mux := http.NewServeMux()
 	mux.Handle("/v2/", httputil.NewSingleHostReverseProxy(backend))
-	mux.Handle("/", http.FileServer(http.Dir(filepath.Join(harness.Root(t), "dist", "release"))))
+	mux.Handle(downloads, http.StripPrefix(downloads, http.FileServer(http.Dir(r.dir))))
 	server := httptest.NewTLSServer(mux)
 	t.Cleanup(server.Close)
 
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	t.Setenv("SSL_CERT_FILE", writeFile(t, "ca.pem", string(certificate)))
-	return server.Listener.Addr().String()
+	r.registry = server.Listener.Addr().String()
 }
 
 // publish pulls no base image. The builder image is empty, and mounts this machine's shell, caches and releaseGo.
@@ -153,6 +158,7 @@ func (r *rehearsal) publish() {
 		export GORELEASER_CONFIG=$PWD/goreleaser.yaml
 		yq ".builds[0].targets = [\"linux_$(go env GOARCH)\"]" "$ROOT/.goreleaser.yaml" >"$GORELEASER_CONFIG"
 
+		unset GOFLAGS OPTIMIZE # those of a build for tests
 		TAG=v$VERSION make -C "$ROOT" release
 		cp "$ROOT"/dist/release/* .`)
 }
@@ -223,15 +229,17 @@ func (r *rehearsal) checkPrograms(container, architecture string) {
 	}
 }
 
-// createKrewIndex gives krew an index with the release's manifest.
-func (r *rehearsal) createKrewIndex() {
-	r.t.Setenv("KREW_ROOT", r.t.TempDir())
-	r.t.Setenv("KREW_DEFAULT_INDEX_URI", filepath.Join(r.dir, "index"))
-	r.t.Setenv("KREW_NO_UPGRADE_CHECK", "1")
-	r.run(`
-		mkdir -p index/plugins && cd index
-		sed "s|` + releases + `/download/v$VERSION|https://$REGISTRY|" ../delegation.yaml >plugins/delegation.yaml
-		git init && git add . && git -c user.name=test -c user.email=test@example.com commit -m 'Add delegation'`)
+// prepareKrew gives krew an empty home without any index, and points the manifest at the local server.
+func (r *rehearsal) prepareKrew() {
+	t := r.t
+	t.Setenv("KREW_ROOT", t.TempDir())
+	t.Setenv("KREW_DEFAULT_INDEX_URI", os.DevNull)
+	t.Setenv("KREW_NO_UPGRADE_CHECK", "1")
+
+	path := filepath.Join(r.dir, "delegation.yaml")
+	manifest, err := os.ReadFile(path)
+	must(t, err)
+	must(t, os.WriteFile(path, []byte(r.localize(string(manifest))), 0o600))
 }
 
 // startPod does the kubelet's work: it pulls the Deployment's image and runs it with the ServiceAccount's token.
