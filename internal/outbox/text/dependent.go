@@ -59,7 +59,7 @@ var (
 		reason:  v1alpha1.ReasonInputChanged,
 		summary: "refined job {target} was deleted",
 		message: "input changed: Delegation {target} in spec.refines was deleted or replaced after the first " +
-			"attempt. Other namespaces use the agent, so the message isn't sent again unless {target} has its task back",
+			"attempt. At a shared agent, the message isn't sent again without the job that it refines",
 	}
 
 	RefinesCanceled = Template{
