@@ -206,6 +206,22 @@ func TestContextIsListedAtTheAgent(t *testing.T) {
 			},
 			wantCall: wire.ListContext,
 		},
+		"keeps backing off from a busy context after a 429": {
+			given: func(w *world) {
+				w.UseGeneratedMessageID()
+				w.SetClock(20 * time.Second)
+				findTaskInContext(w, "t-orphan")
+				w.SetClock(time.Minute)
+				w.AddCall(wire.ListContext, wire.Result{Outcome: wire.NotSent, Code: wire.CodeTooManyRequests})
+				w.AddCall(wire.ListContext, wire.Result{Outcome: wire.Accepted, OtherTaskIDs: []string{"t-orphan"}})
+				w.Settle()
+				w.EndReconcile()
+				w.SetClock(time.Minute + 10*time.Second)
+			},
+			wantPhase:     v1alpha1.PhasePending,
+			wantReason:    v1alpha1.ReasonWaitingForContext,
+			wantWaitUntil: 80 * time.Second, // after half of the 40 seconds for which the context has been busy
+		},
 		"stalls if the listing keeps failing": {
 			given: func(w *world) {
 				w.UseGeneratedMessageID()
