@@ -43,9 +43,15 @@ func (w *world) beOnCall() {
 	began := time.Now()
 	helped := map[string]time.Time{}
 	var idle time.Duration
+	calm := faults.calm
 
 	for idle < endsWithin && time.Since(began) < longestShift {
-		if !w.hasWorkingTask() && !time.Now().Before(w.readFaults().calm) {
+		// A fault may wait for a message that is only sent during the shift. The time then counts from that fault.
+		if latest := w.readFaults().calm; latest.After(calm) {
+			calm = latest
+			idle = 0
+		}
+		if !w.hasWorkingTask() && !time.Now().Before(calm) {
 			idle += roundInterval
 		}
 
