@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -139,15 +140,22 @@ func (g *gateway) refusesConnections() bool {
 	return g.status == connectionRefused && time.Now().Before(g.downUntil)
 }
 
-// dialGateway connects to the agent, unless nothing listens at its address.
+// failDNSLookups makes the agent's host name unresolvable for a duration.
+func (a *agent) failDNSLookups(duration time.Duration) {
+	a.stopGateway(connectionRefused, duration)
+	a.changeGateway(func(g *gateway) { g.dialError = &net.DNSError{Err: "no such host", Name: a.key.name, IsNotFound: true} })
+}
+
+// dialGateway connects to the agent, unless nothing listens at its address or its name can't be resolved.
 func (a *agent) dialGateway(ctx context.Context, network, address string) (net.Conn, error) {
 	a.mu.Lock()
 	refused := a.gateway.refusesConnections()
+	cause := cmp.Or[error](a.gateway.dialError, syscall.ECONNREFUSED)
 	a.mu.Unlock()
 
 	if refused {
 		a.recordContact(call{}, gatewayResponse{status: connectionRefused})
-		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+		return nil, &net.OpError{Op: "dial", Net: network, Err: cause}
 	}
 	return a.dial(ctx, network, address)
 }

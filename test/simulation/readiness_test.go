@@ -37,6 +37,18 @@ var readinessScenarios = map[string]func(*world){
 		time.Sleep(time.Minute + readyFollowsWithin) // the outage ends
 		a.expectCondition(v1alpha1.ConditionReady)
 	},
+	"job waits out a DNS outage, and names it as the cause": func(w *world) {
+		w.startManager()
+		a := w.startAgent(platform, "shared", traits{})
+		a.failDNSLookups(3 * time.Minute)
+		a.register()
+
+		a.submit(books, script{Name: "pay", Work: time.Second})
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonAgentUnreachable)
+		w.expectMessage(books, "pay", "DNS lookup failed")
+		w.expectEnd(books, "pay", 3*time.Minute+readyFollowsWithin, v1alpha1.PhaseCompleted)
+	},
 	"job waits out a maintenance page":                                 waitsOutPage(http.StatusOK),
 	"job waits out a login redirect":                                   waitsOutPage(http.StatusFound),
 	"job reaches a healthy agent whose pings get a page with HTTP 404": passesDespitePingPage(http.StatusNotFound),

@@ -30,6 +30,24 @@ var recoveryScenarios = map[string]func(*world){
 		w.expectEnd(books, "final", 2*time.Minute, v1alpha1.PhaseCompleted)
 		a.expectTasks("final", completed)
 	},
+	"refinement whose job was deleted isn't replayed after a crash": func(w *world) {
+		sender := w.startManager()
+		a := w.startSharedAgent(traits{deduplicates: true})
+		a.submit(books, script{Name: "draft", Work: time.Second})
+		w.mustAwait(books, "draft", v1alpha1.ReasonCompleted)
+		a.failCalls(call.isMessage)
+		a.submit(books, script{Name: "final", Work: time.Second}, refining("draft"))
+		w.mustAwait(books, "final", v1alpha1.ReasonRecovering)
+
+		w.deleteAndWait(books, "draft")
+		sender.crash()
+		a.failCalls(nil)
+		w.startManager()
+
+		w.mustAwait(books, "final", v1alpha1.ReasonInputChanged)
+		w.expectMessage(books, "final", "Delegation draft in spec.refines was deleted")
+		a.expectTasks("final")
+	},
 	"only task in the job's context is bound although it shows no message": func(w *world) {
 		a := w.setUp(traits{hidesHistory: true})
 		w.run(`kubectl patch remoteagent -n platform shared -p '{"spec":{"allowedNamespaces":{"from":"Same"}}}'`)
