@@ -4,7 +4,6 @@
 package simulation
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -18,6 +17,8 @@ import (
 const (
 	// connectionRefused is the status of an outage in which nothing listens at the agent's address.
 	connectionRefused = 0
+	// nameNotResolved is the status of an outage in which DNS doesn't know the agent's host name.
+	nameNotResolved = -1
 	// longestDrain is the --drain-tasks of the sample sidecar.
 	longestDrain = 4 * time.Minute
 	// resumesWithin is how soon a new agent gets the jobs that have waited for it.
@@ -137,25 +138,24 @@ func (a *agent) countHarmed() int {
 }
 
 func (g *gateway) refusesConnections() bool {
-	return g.status == connectionRefused && time.Now().Before(g.downUntil)
-}
-
-// failDNSLookups makes the agent's host name unresolvable for a duration.
-func (a *agent) failDNSLookups(duration time.Duration) {
-	a.stopGateway(connectionRefused, duration)
-	a.changeGateway(func(g *gateway) { g.dialError = &net.DNSError{Err: "no such host", Name: a.key.name, IsNotFound: true} })
+	isUnreachable := g.status == connectionRefused || g.status == nameNotResolved
+	return isUnreachable && time.Now().Before(g.downUntil)
 }
 
 // dialGateway connects to the agent, unless nothing listens at its address or its name can't be resolved.
 func (a *agent) dialGateway(ctx context.Context, network, address string) (net.Conn, error) {
 	a.mu.Lock()
 	refused := a.gateway.refusesConnections()
-	cause := cmp.Or[error](a.gateway.dialError, syscall.ECONNREFUSED)
+	status := a.gateway.status
 	a.mu.Unlock()
 
-	if refused {
-		a.recordContact(call{}, gatewayResponse{status: connectionRefused})
-		return nil, &net.OpError{Op: "dial", Net: network, Err: cause}
+	if !refused {
+		return a.dial(ctx, network, address)
 	}
-	return a.dial(ctx, network, address)
+
+	a.recordContact(call{}, gatewayResponse{status: connectionRefused})
+	if status == nameNotResolved {
+		return nil, &net.DNSError{Err: "no such host", Name: a.key.name, IsNotFound: true}
+	}
+	return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
 }

@@ -34,8 +34,6 @@ type gateway struct {
 	retryAfter string
 	// refusesOnlyMessages limits that outage to SendMessage.
 	refusesOnlyMessages bool
-	// dialError is why connections fail during an outage with the status connectionRefused. Nil means ECONNREFUSED.
-	dialError error
 	// fails selects the calls that get a 500 instead of reaching the agent. It may be nil.
 	fails func(call) bool
 	// page is what some calls get instead of reaching the agent.
@@ -169,7 +167,6 @@ func (a *agent) beginOutage(status int, duration time.Duration, refusesOnlyMessa
 		g.downSince = time.Now()
 		g.downUntil = time.Now().Add(duration)
 		g.refusesOnlyMessages = refusesOnlyMessages
-		g.dialError = nil
 	})
 }
 

@@ -37,18 +37,8 @@ var readinessScenarios = map[string]func(*world){
 		time.Sleep(time.Minute + readyFollowsWithin) // the outage ends
 		a.expectCondition(v1alpha1.ConditionReady)
 	},
-	"job waits out a DNS outage, and names it as the cause": func(w *world) {
-		w.startManager()
-		a := w.startAgent(platform, "shared", traits{})
-		a.failDNSLookups(3 * time.Minute)
-		a.register()
-
-		a.submit(books, script{Name: "pay", Work: time.Second})
-
-		w.mustAwait(books, "pay", v1alpha1.ReasonAgentUnreachable)
-		w.expectMessage(books, "pay", "DNS lookup failed")
-		w.expectEnd(books, "pay", 3*time.Minute+readyFollowsWithin, v1alpha1.PhaseCompleted)
-	},
+	"job waits out a DNS outage that fails its lookup":                 waitsOutDNSOutage(traits{}),
+	"job waits out a DNS outage that fails its ping":                   waitsOutDNSOutage(onlyResponds),
 	"job waits out a maintenance page":                                 waitsOutPage(http.StatusOK),
 	"job waits out a login redirect":                                   waitsOutPage(http.StatusFound),
 	"job reaches a healthy agent whose pings get a page with HTTP 404": passesDespitePingPage(http.StatusNotFound),
@@ -94,6 +84,23 @@ func failsAfterFirstPing(status int) func(*world) {
 		w.run(`kubectl patch delegation pay -n books --type=merge -p '{"spec":{"cancel":true}}'`)
 		time.Sleep(2*time.Minute + readyFollowsWithin) // the remaining two minutes of the outage pass
 		a.expectCondition(v1alpha1.ConditionReady)
+	}
+}
+
+// waitsOutDNSOutage expects a job to name DNS as the cause of its wait, and to complete without a user afterwards.
+func waitsOutDNSOutage(kind traits) func(*world) {
+	return func(w *world) {
+		const outage, work = 3 * time.Minute, 4 * time.Minute
+		w.startManager()
+		a := w.startAgent(platform, "shared", kind)
+		a.stopGateway(nameNotResolved, outage)
+		a.register()
+
+		a.submit(books, script{Name: "pay", Work: work})
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonAgentUnreachable)
+		w.expectMessage(books, "pay", "DNS lookup failed")
+		w.expectEnd(books, "pay", outage+readyFollowsWithin+work, v1alpha1.PhaseCompleted)
 	}
 }
 

@@ -30,24 +30,8 @@ var recoveryScenarios = map[string]func(*world){
 		w.expectEnd(books, "final", 2*time.Minute, v1alpha1.PhaseCompleted)
 		a.expectTasks("final", completed)
 	},
-	"refinement whose job was deleted isn't replayed after a crash": func(w *world) {
-		sender := w.startManager()
-		a := w.startSharedAgent(traits{deduplicates: true})
-		a.submit(books, script{Name: "draft", Work: time.Second})
-		w.mustAwait(books, "draft", v1alpha1.ReasonCompleted)
-		a.failCalls(call.isMessage)
-		a.submit(books, script{Name: "final", Work: time.Second}, refining("draft"))
-		w.mustAwait(books, "final", v1alpha1.ReasonRecovering)
-
-		w.deleteAndWait(books, "draft")
-		sender.crash()
-		a.failCalls(nil)
-		w.startManager()
-
-		w.mustAwait(books, "final", v1alpha1.ReasonInputChanged)
-		w.expectMessage(books, "final", "Delegation draft in spec.refines was deleted")
-		a.expectTasks("final")
-	},
+	"refinement whose job was deleted isn't replayed after a crash": holdsRefinement(traits{deduplicates: true}),
+	"refinement whose job was deleted isn't resent after a crash":   holdsRefinement(onlyResponds, safeToRepeat),
 	"only task in the job's context is bound although it shows no message": func(w *world) {
 		a := w.setUp(traits{hidesHistory: true})
 		w.run(`kubectl patch remoteagent -n platform shared -p '{"spec":{"allowedNamespaces":{"from":"Same"}}}'`)
@@ -172,4 +156,26 @@ func (w *world) restartAPIServerAfterNextJournalWrite(downtime time.Duration) {
 		f.losesJournalResponses = 1
 		f.downtimeAfterJournalLoss = downtime
 	})
+}
+
+// holdsRefinement deletes the job that a message in doubt refines, and expects the next manager not to send it again.
+func holdsRefinement(kind traits, options ...option) func(*world) {
+	return func(w *world) {
+		sender := w.startManager()
+		a := w.startSharedAgent(kind)
+		a.submit(books, script{Name: "draft", Work: 3 * time.Minute})
+		w.mustAwait(books, "draft", v1alpha1.ReasonCompleted)
+		a.failCalls(call.isMessage)
+		a.submit(books, script{Name: "final", Work: 3 * time.Minute}, append(options, refining("draft"))...)
+		w.mustAwait(books, "final", v1alpha1.ReasonRecovering)
+
+		w.deleteAndWait(books, "draft")
+		sender.crash()
+		a.failCalls(nil)
+		w.startManager()
+
+		w.mustAwait(books, "final", v1alpha1.ReasonInputChanged)
+		w.expectMessage(books, "final", "Delegation draft in spec.refines was deleted")
+		a.expectTasks("final")
+	}
 }
