@@ -17,7 +17,7 @@ const (
 	excuseSafeToRepeat excuse = "the job is safeToRepeat"
 	excuseDeadline     excuse = "the job's deliveryDeadline has cut its attempt short"
 	excuseDeletion     excuse = "a deletion has cut a send or a result short"
-	excuseGivenUpSend  excuse = "a user has just given up a draining manager's send, which still occupies the agent"
+	excuseGivenUpSend  excuse = "the send of a job that was just deleted or abandoned still occupies the agent"
 	excuseNoReplay     excuse = "a user has canceled the job after a 429 for its replay"
 )
 
