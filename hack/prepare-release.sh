@@ -20,13 +20,37 @@ check_tag() {
 	grep -qxF "$section" CHANGELOG.md || fail "add the section '$section' to CHANGELOG.md"
 }
 
-# Only the first release finds the patch. make verify checks that it applies.
-switch_to_published_image() {
-	local patch=hack/first-release.patch
-	[[ -e $patch ]] || return 0
+# set_version fills in the version afterwards.
+print_published_image_text() {
+	cat <<'END'
+To use the published image and chart, run:
 
-	git apply $patch
-	rm $patch
+```sh
+IMAGE=ghcr.io/delegation-dev/delegation-operator/manager
+VERSION=0.0.0
+CHART=oci://ghcr.io/delegation-dev/charts/delegation-operator
+```
+
+Optionally, install the `kubectl delegation` plugin with [krew](https://krew.sigs.k8s.io). To upgrade it, run `kubectl krew uninstall delegation` first.
+
+```sh
+kubectl krew install --no-update-index \
+  --manifest-url "https://github.com/delegation-dev/delegation-operator/releases/download/v$VERSION/delegation.yaml"
+```
+
+Each [release](https://github.com/delegation-dev/delegation-operator/releases) also has archives of the plugin, and `install.yaml`.
+To install the operator without Helm or a checkout, apply that file with `kubectl apply --server-side`.
+
+You need to build from source only to run unreleased code.
+
+END
+}
+
+# Replaces the text from the marker to the next heading. Later releases find no marker, and change only the version.
+switch_to_published_image() {
+	local marker='^<!-- The first make prepare-release '
+
+	sed -i -e "/$marker/r /dev/stdin" -e "/$marker/,/^#/ { /^#/!d }" docs/install.md < <(print_published_image_text)
 }
 
 remove_changelog_notice() {
@@ -46,9 +70,8 @@ remove_changelog_notice
 
 set_version '^(version|appVersion): ' charts/delegation-operator/Chart.yaml
 set_version '/delegation-operator/manager:' .
-set_version '/charts/delegation-operator --version ' .
-set_version '/delegation-operator/releases/download/v' .
-set_version '(targetRevision|tag): v' examples/gitops/*/operator.yaml test/integration/gitops
+set_version '(targetRevision|tag): v' examples/gitops/*/operator.yaml
+set_version '^VERSION=' docs/install.md
 set_version '^VERSION=' SECURITY.md
 # Programs that import the API don't see our replace directive, so they need the library's tag of the same release.
 set_version '/pkg/idempotency v' go.mod

@@ -319,6 +319,12 @@ func (in *installation) requireNoRestarts() {
 	}
 }
 
+// setImageVariables sets the variables of docs/install.md#get-the-image to the image and the chart under test.
+func (in *installation) setImageVariables(term *harness.Terminal) {
+	chartDir := filepath.Join(harness.Root(in.t), "charts", "delegation-operator")
+	term.Paste(fmt.Sprintf("IMAGE=%q VERSION=%q CHART=%q", *repository+"/manager", *tag, chartDir))
+}
+
 // createGuideNamespace creates a namespace that a guide names, and deletes it when the test ends.
 func (in *installation) createGuideNamespace(name string) {
 	in.kubectl("create", "namespace", name)

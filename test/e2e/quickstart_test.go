@@ -4,13 +4,12 @@
 package e2e
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// TestQuickStart runs the commands of docs/quick-start.md and checks their output. It replaces only the image name.
+// TestQuickStart runs the commands of docs/quick-start.md and checks their output. It uses the image under test.
 func TestQuickStart(t *testing.T) {
 	const namespace = "quick-start"
 
@@ -28,12 +27,8 @@ func TestQuickStart(t *testing.T) {
 		in.cleanUp("kubectl", "delete", "namespace", namespace, in.system, "--ignore-not-found", "--timeout=10m")
 	})
 
-	term := in.books.OpenTerminal(
-		"registry.example.com/delegation-operator", *repository+"/manager",
-		"image.tag=dev", "image.tag="+*tag,
-		"$IMAGE:dev", "$IMAGE:"+*tag,
-	)
-	term.Paste(fmt.Sprintf("ln -s %q/charts .", harness.Root(t)))
+	term := in.books.OpenTerminal()
+	in.setImageVariables(term)
 
 	for _, step := range harness.ReadSections(t, "docs/quick-start.md") {
 		term.Run(step.Blocks...)

@@ -5,7 +5,6 @@ package e2e
 
 import (
 	"fmt"
-	"strconv"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -40,11 +39,8 @@ func testIdleSidecar(in *installation) {
 
 // testSidecarGuide follows docs/guides/deploy-an-agent.md. It replaces only the image and the namespace.
 func testSidecarGuide(in *installation) {
-	term := in.books.OpenTerminal(
-		"registry.example.com/delegation-operator:dev", *repository+"/manager:"+*tag,
-		"registry.example.com/delegation-operator", *repository+"/manager",
-		`"dev"`, strconv.Quote(*tag),
-	)
+	term := in.books.OpenTerminal()
+	in.setImageVariables(term)
 	term.Paste(fmt.Sprintf("ln -s %q/examples .", harness.Root(in.t)))
 	in.createGuideNamespace(term.Namespace)
 

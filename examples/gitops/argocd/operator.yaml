@@ -1,4 +1,4 @@
-# Installs the operator from its repository. As targetRevision, name the commit from which you have built your image.
+# Installs the operator from its repository. For the image, see docs/install.md#get-the-image.
 # If you delete this Application, the CRDs and all Delegations stay.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
@@ -11,10 +11,11 @@ spec:
   source:
     repoURL: https://github.com/delegation-dev/delegation-operator
     path: charts/delegation-operator
-    targetRevision: HEAD
-    helm:
-      valuesObject:
-        image: {repository: registry.example.com/delegation-operator, tag: dev}
+    targetRevision: v0.1.0
+    # If you build the image yourself, set targetRevision to its commit, and add:
+    # helm:
+    #   valuesObject:
+    #     image: {repository: IMAGE, tag: VERSION}
   destination:
     server: https://kubernetes.default.svc
     namespace: delegation-operator-system

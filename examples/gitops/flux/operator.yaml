@@ -1,4 +1,4 @@
-# Installs the operator from its repository. Name the commit from which you have built your image.
+# Installs the operator from its repository. For the image, see docs/install.md#get-the-image.
 # If you delete this Kustomization, the CRDs and all Delegations stay.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
@@ -8,7 +8,7 @@ metadata:
 spec:
   url: https://github.com/delegation-dev/delegation-operator
   ref:
-    branch: main # or commit: SHA
+    tag: v0.1.0 # if you build the image yourself, replace this with commit: SHA
   interval: 1h
 ---
 apiVersion: kustomize.toolkit.fluxcd.io/v1
@@ -21,9 +21,10 @@ spec:
     kind: GitRepository
     name: delegation-operator
   path: ./config/default
-  images:
-  - name: ghcr.io/delegation-dev/delegation-operator/manager
-    newName: registry.example.com/delegation-operator
-    newTag: dev
+  # If you build the image yourself, add:
+  # images:
+  # - name: ghcr.io/delegation-dev/delegation-operator/manager
+  #   newName: IMAGE
+  #   newTag: VERSION
   interval: 10m
   prune: true

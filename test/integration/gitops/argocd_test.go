@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +66,9 @@ func TestArgoCD(t *testing.T) {
 
 	t.Run("jobs outlive the operator", func(t *testing.T) {
 		tm := newArgoTeam(t, c.Space(t))
+		revision := regexp.MustCompile(`targetRevision: \S+`).FindString(readFile(t, "examples/gitops/argocd/operator.yaml"))
 		applyExample(t, tm.Space, "argocd/operator.yaml",
+			revision, "targetRevision: HEAD",
 			"https://github.com/delegation-dev/delegation-operator", "file://"+harness.Root(t))
 		must(t, awaitSync(t, tm.Space, "delegation-operator", harness.Root(t)))
 		tm.requireJobsOutlive(func() { tm.Kubectl("delete", "application", "delegation-operator", "--namespace=argocd") })

@@ -54,13 +54,14 @@ func TestPreparedCopy(t *testing.T) {
 	t.Run("no placeholder and no notice is left", func(t *testing.T) {
 		const names = `delegation[-.\\]+dev`
 		const notices = `(no release|not released) yet`
-		// Only the pages about building from source may name an image of one's own.
+		// Only the pages and the sample that build from source may name an image of one's own.
 		const ownImage = `(example\.com|localhost)/delegation-operator|IMAGE:dev|image\.tag=dev`
+		const fromSource = `':!docs/install.md' ':!docs/contributing' ':!docs/guides/deploy-an-agent.md' ':!examples/python-adk/deploy'`
 
 		found := run(t, `git grep -niE '`+names+`' || true
 			git ls-files | grep -E '`+names+`' || true
 			git grep -niE '`+notices+`' -- ':!hack/prepare-release.sh' || true
-			git grep -nE '`+ownImage+`' -- '*.md' examples ':!docs/install.md' ':!docs/contributing' || true`)
+			git grep -nE '`+ownImage+`' -- '*.md' examples `+fromSource+` || true`)
 
 		assert.Equal(t, "the leftovers", found, "")
 	})

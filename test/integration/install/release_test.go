@@ -164,7 +164,7 @@ func (r *rehearsal) publish() {
 }
 
 func (r *rehearsal) checkFiles() {
-	r.run(`SIGNER=(--key cosign.pub --insecure-ignore-tlog) IMAGE=$REGISTRY/delegation-operator/manager:$VERSION
+	r.run(`SIGNER=(--key cosign.pub --insecure-ignore-tlog) IMAGE=$REGISTRY/delegation-operator/manager
 		` + readCommands(r.t, "SECURITY.md", "Verify a release")[1])
 
 	r.expect(`yq -oy .properties.spec.properties.messageId.type delegation_v1alpha1.json`, "string")

@@ -160,10 +160,9 @@ go() { test "$1" = install; test -f "$ROOT/$2/main.go"; }
 const releaseStubs = `
 version=$(sed -n 's/^version: //p' charts/delegation-operator/Chart.yaml)
 downloads=` + releases + `/download/v$version
-published_image=` + publicRegistry + `/delegation-operator/manager:$version
+echo "` + publicRegistry + `/delegation-operator/manager:$version" >pushed
 helm() {
 	if [[ "${*:3:3}" == "oci://` + publicRegistry + `/charts/delegation-operator --version $version" ]]; then
-		echo "$published_image" >pushed
 		set -- "$1" "$2" charts/delegation-operator "${@:6}"
 	fi
 	[[ $* != *oci://* ]] || { echo "the release has no such chart: $*" >&2; return 1; }
@@ -172,16 +171,13 @@ helm() {
 kubectl() {
 	case $* in
 	"krew install --no-update-index --manifest-url $downloads/delegation.yaml") ;;
-	"apply --server-side -f $downloads/install.yaml")
-		echo "$published_image" >pushed
-		command kubectl apply --server-side -k config/default ;;
 	*https://*) echo "the release has no such file: $*" >&2; return 1 ;;
 	*) command kubectl "$@" ;;
 	esac
 }
 `
 
-// requirePushedImage fails unless the manager's Deployment has the image that the commands or the release have pushed.
+// requirePushedImage fails unless the manager's Deployment has the image that the commands have pushed, or else the release's.
 const requirePushedImage = `
 kubectl get deployment -n delegation-operator-system ` + deployment + ` -o jsonpath='{..image}' | grep -Fxf pushed
 `
@@ -207,15 +203,17 @@ func TestTheDocumentedCommands(t *testing.T) {
 	t.Parallel()
 
 	section := func(page, heading string) string { return strings.Join(readCommands(t, page, heading), "") }
-	build := section("docs/install.md", "Build from source")
-	install := build + readCommands(t, "docs/install.md", "Helm")[0]
+	// The first block sets the variables: to the published image if there is one, and otherwise to a build from source.
+	getImage := readCommands(t, "docs/install.md", "Get the image")[0]
+	install := readCommands(t, "docs/install.md", "Helm")[0]
 	move := section("docs/install.md", "Move to another namespace")
 	scripts := map[string]string{
-		"README":              section("README.md", "Install") + requirePushedImage,
-		"Helm":                build + section("docs/install.md", "Helm"),
-		"Move":                install + createJob + move + requireJob,
-		"Kustomize":           build + section("docs/install.md", "Kustomize") + requirePushedImage,
-		"Selected namespaces": build + section("charts/delegation-operator/README.md", "Selected namespaces") + requirePushedImage,
+		"README":              getImage + section("README.md", "Install") + requirePushedImage,
+		"Build from source":   section("docs/install.md", "Get the image") + install + requirePushedImage,
+		"Helm":                getImage + section("docs/install.md", "Helm"),
+		"Move":                getImage + install + createJob + move + requireJob,
+		"Kustomize":           getImage + section("docs/install.md", "Kustomize") + requirePushedImage,
+		"Selected namespaces": getImage + section("charts/delegation-operator/README.md", "Selected namespaces") + requirePushedImage,
 	}
 	for name, script := range scripts {
 		t.Run(name, func(t *testing.T) {
