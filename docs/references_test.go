@@ -92,6 +92,18 @@ func TestOnlyPagesWithPromisesNameTests(t *testing.T) {
 	}
 }
 
+// make prepare-release removes the notice from the installation guide and the changelog, so anywhere else it would become false.
+func TestNoOtherPageSaysThatNothingIsReleased(t *testing.T) {
+	allowed := []string{"docs/install.md", "CHANGELOG.md", "hack/prepare-release.sh"}
+	notice := regexp.MustCompile(`(?i)(no release|not released) yet`)
+
+	for name, text := range readTextFiles(t) {
+		if found := notice.FindString(text); found != "" && !slices.Contains(allowed, name) {
+			t.Errorf("%s says %q: link to docs/install.md#get-the-image instead", name, found)
+		}
+	}
+}
+
 // expectTarget checks that a link in the source file, relative to dir, leads to an existing file and heading.
 func expectTarget(t *testing.T, files map[string]string, source, dir, link string) {
 	t.Helper()
