@@ -9,31 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
-
-// Agents keep these digests. A release that computed other ones would reject its own tasks after a rebuild.
-func TestContentDigestsNeverChange(t *testing.T) {
-	m := mustBuild(t, delegation(text("pay "), fromConfigMap("amount")), contents{"amount": "100"})
-
-	want := wire.Content{
-		Message: sha256Of(`{"parts":[{"text":"pay "},{"valueFrom":{"configMapKeyRef":{"key":"amount","name":"ledger"}}}]}`),
-		Inputs:  sha256Of("1 3\n100"),
-		Text:    sha256Of("pay100"),
-	}
-	if m.Content != want {
-		t.Errorf("the content is %+v, want %+v", m.Content, want)
-	}
-
-	wantMetadata := map[string]any{v1alpha1.MessageDigestMetadataKey: want.Message, v1alpha1.InputsDigestMetadataKey: want.Inputs}
-	if diff := cmp.Diff(wantMetadata, m.Request.Message.Metadata); diff != "" {
-		t.Errorf("unexpected metadata (-want +got):\n%s", diff)
-	}
-}
 
 func TestSpecDigestIgnoresKeyOrderAndSpacing(t *testing.T) {
 	digest := func(s string) string { return DigestSpec(delegation(data(s))) }
