@@ -71,7 +71,8 @@ func TestStoredEventKeys(t *testing.T) {
 		},
 		"a user's retry": {
 			given: func(d *v1alpha1.Delegation) {
-				d.Annotations = map[string]string{v1alpha1.JournalAnnotation: `{"format":1,"retry":{"number":1,"started":"2026-09-30T12:00:00Z","request":2}}`}
+				const journal = `{"format":1,"retry":{"number":1,"started":"2026-09-30T12:00:00Z","request":2}}`
+				d.Annotations = map[string]string{v1alpha1.JournalAnnotation: journal}
 			},
 			want: "retry-request-2",
 		},

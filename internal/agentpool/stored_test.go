@@ -40,7 +40,8 @@ func TestStoredCredentialsDigests(t *testing.T) {
 		"OAuth 2.0":               {spec: "authentication: {oauth2: {tokenURL: 'https://example.com'}}", want: "4c6f10151ad74083"},
 		"OAuth 2.0 with every field": {
 			spec: "authentication: {oauth2: {tokenURL: 'https://example.com', clientId: c, clientSecretRef: " + secret +
-				", clientAssertion: " + token + ", tokenExchange: " + token + ", parameters: {a: b}, scopes: [s], clientAuthentication: Basic}}",
+				", clientAssertion: " + token + ", tokenExchange: " + token + "" +
+				", parameters: {a: b}, scopes: [s], clientAuthentication: Basic}}",
 			want: "8c81f435fb1e5a09",
 		},
 	}

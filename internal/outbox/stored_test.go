@@ -26,13 +26,16 @@ func TestStoredQuestionDigests(t *testing.T) {
 		members string
 		want    string
 	}{
-		"a text":              {parts: `{"text":"Pay?"}`, want: "e28836fb9021f4fb"},
-		"data":                {parts: `{"data":{"to":"ACME","sum":1}}`, want: "eafd7298270d1143"},
-		"a signed link":       {parts: `{"url":"https://example.com/a.pdf?s=1","filename":"a.pdf"}`, want: "d84b7d3b5fc480ae"},
-		"an artifact":         {members: `,"artifacts":[{"artifactId":"a-1","parts":[{"text":"Pay?"}]}]`, want: "cc4668ce7d0b6cad"},
-		"a text in a history": {members: `,"history":[{"messageId":"m-0","role":"ROLE_AGENT","parts":[{"text":"Go?"}]}]`, want: "f4df9a33bf105d9e"},
-		"a schema":            {parts: `{"data":{"type":"object","properties":{"sum":{"type":"number"}}}}`, want: "fc049d0a513a5e0b"},
-		"ADK's confirmation":  {parts: `{"data":` + confirmation + `,"metadata":{"adk_type":"function_call"}}`, want: "d936f91ca78a027b"},
+		"a text":        {parts: `{"text":"Pay?"}`, want: "e28836fb9021f4fb"},
+		"data":          {parts: `{"data":{"to":"ACME","sum":1}}`, want: "eafd7298270d1143"},
+		"a signed link": {parts: `{"url":"https://example.com/a.pdf?s=1","filename":"a.pdf"}`, want: "d84b7d3b5fc480ae"},
+		"an artifact":   {members: `,"artifacts":[{"artifactId":"a-1","parts":[{"text":"Pay?"}]}]`, want: "cc4668ce7d0b6cad"},
+		"a text in a history": {
+			members: `,"history":[{"messageId":"m-0","role":"ROLE_AGENT","parts":[{"text":"Go?"}]}]`,
+			want:    "f4df9a33bf105d9e",
+		},
+		"a schema":           {parts: `{"data":{"type":"object","properties":{"sum":{"type":"number"}}}}`, want: "fc049d0a513a5e0b"},
+		"ADK's confirmation": {parts: `{"data":` + confirmation + `,"metadata":{"adk_type":"function_call"}}`, want: "d936f91ca78a027b"},
 		"a confirmation of kagent's Python runtimes": {
 			parts: `{"data":` + confirmation + `,"metadata":{"kagent_type":"function_call"}}`,
 			want:  "ff7d71b274ab4080",

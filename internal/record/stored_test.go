@@ -94,7 +94,7 @@ func TestStoredExpectationDigests(t *testing.T) {
 	}
 
 	assert.Stored(t, "a text", digestExpectation(textOnly), "sha256:cc38fdec7c294381078282f2ae7ec858a16f70ee29b5def0334d3205c24dcc11")
-	assert.Stored(t, "every field", digestExpectation(everyField), "sha256:b39fcd7991208d73475af341a03dcdba2f3dd07c50dec7a6cff19f2e02c0ba09")
+	assert.Stored(t, "all fields", digestExpectation(everyField), "sha256:b39fcd7991208d73475af341a03dcdba2f3dd07c50dec7a6cff19f2e02c0ba09")
 }
 
 func storedJob(agentNamespace, messageID string) *v1alpha1.Delegation {
