@@ -24,7 +24,7 @@ package controllers
 // +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegationschedules,verbs=get;list;watch
 // +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegationschedules/finalizers,verbs=update
 // +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegationschedules/status,verbs=update;patch
-// +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegationreceipts,verbs=get;list;create;update;delete
+// +kubebuilder:rbac:groups=a2a.delegation.dev,resources=delegationreceipts,verbs=get;list;watch;create;update;delete
 // +kubebuilder:rbac:groups="",resources=namespaces,verbs=get;list;watch
 // +kubebuilder:rbac:groups="",resources=configmaps,verbs=get;list;watch;create;update;delete
 // +kubebuilder:rbac:groups=events.k8s.io,resources=events,verbs=create;patch

@@ -5,7 +5,6 @@ package controllers
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 
@@ -13,7 +12,6 @@ import (
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/controllers/delegation"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/recorder"
 	"github.com/delegation-dev/delegation-operator/controllers/remoteagent"
@@ -53,11 +51,8 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 	if err := cache.IndexRemoteAgents(mgr); err != nil {
 		return err
 	}
-
-	// No controller watches receipts, so nothing else would notice a missing CRD.
-	receipts := v1alpha1.GroupVersion.WithKind("DelegationReceipt")
-	if _, err := mgr.GetRESTMapper().RESTMapping(receipts.GroupKind(), receipts.Version); err != nil {
-		return fmt.Errorf("install the CRDs of this version: %w", err)
+	if err := cache.IndexReceipts(mgr); err != nil {
+		return err
 	}
 
 	eventRecorder := recorder.WithRateLimit(mgr.GetEventRecorder("delegation-operator"), opts.EventQPS)

@@ -16,6 +16,7 @@ func TestStoredKeys(t *testing.T) {
 	assert.Stored(t, "the notifier's annotation", NotifiedAnnotation, group+"/notified")
 	assert.Stored(t, "the annotation of a run", ScheduledTimeAnnotation, group+"/scheduled-time")
 	assert.Stored(t, "the label of a run", ScheduleLabel, group+"/schedule")
+	assert.Stored(t, "the label of a receipt", ReceiptFormatLabel, group+"/receipt-format")
 	assert.Stored(t, "the finalizer of a Delegation", DeliveryFinalizer, group+"/delivery")
 	assert.Stored(t, "the finalizer of a RemoteAgent", InUseFinalizer, group+"/in-use")
 	assert.Stored(t, "the name of the Lease", LeaseName, "delegation-operator."+group)

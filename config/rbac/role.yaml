@@ -37,6 +37,7 @@ rules:
   - get
   - list
   - update
+  - watch
 - apiGroups:
   - a2a.delegation.dev
   resources:

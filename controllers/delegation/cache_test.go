@@ -68,6 +68,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 				state.AddResult(outbox.Call{Operation: wire.SendMessage}, late, time.Now())
 			},
 			wantChange: func(d *v1alpha1.Delegation) {
+				d.Status.Delivery.Internal.Format = record.StatusFormat
 				d.Status.Delivery.Duplicates = append(d.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{
 					TaskID:       "task-1",
 					Cancellation: v1alpha1.CancellationAccepted,

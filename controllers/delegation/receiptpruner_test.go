@@ -43,7 +43,7 @@ func (c *cluster) createReceipt(namespace, name string) *v1alpha1.DelegationRece
 			Phase:    v1alpha1.PhaseCompleted,
 		},
 	}
-	c.Must(c.storeReceipt(c.Context(), receipt))
+	c.Must(c.Admin.Create(c.Context(), receipt))
 	return receipt
 }
 

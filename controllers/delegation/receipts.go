@@ -4,12 +4,14 @@
 package delegation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -23,8 +25,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
-// This file reads and writes DelegationReceipts. They aren't cached, because a cache could miss the receipt of a job
-// that was just deleted, and would grow with their number. Writes therefore must not wait for a cache either.
+// This file reads and writes DelegationReceipts. They are read from the API server, because a cache could miss the
+// receipt of a job that was just deleted, and would grow with their number. Writes must not wait for a cache either.
 
 const (
 	// receiptTimeout is how long errors in writing a receipt may hold up a deletion.
@@ -38,14 +40,35 @@ func (r *Reconciler) getReceipt(ctx context.Context, d *v1alpha1.Delegation) (*v
 	if !outbox.NeedsReceipt(d) {
 		return nil, nil
 	}
+	return r.findReceipt(ctx, d)
+}
 
-	receipt := &v1alpha1.DelegationReceipt{}
-	key := client.ObjectKey{Namespace: d.Namespace, Name: record.ReceiptName(d)}
-	if err := r.APIReader.Get(ctx, key, receipt); err != nil {
-		return nil, client.IgnoreNotFound(err)
+// findReceipt returns the receipt for the messageId of d, or nil if there is none. Format 1 has kept one receipt for
+// each agent, so there may be several, and the one for the agent of d takes precedence.
+func (r *Reconciler) findReceipt(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.DelegationReceipt, error) {
+	earlier, err := cache.ListEarlierReceipts(ctx, r.Client, d)
+	if err != nil {
+		return nil, err
+	}
+	current := client.ObjectKey{Namespace: d.Namespace, Name: record.ReceiptName(d)}
+
+	var atOtherAgent *v1alpha1.DelegationReceipt
+	for _, key := range slices.Insert(earlier, 0, current) {
+		receipt := &v1alpha1.DelegationReceipt{}
+		err := r.APIReader.Get(ctx, key, receipt)
+
+		switch {
+		case apierrors.IsNotFound(err):
+			continue
+		case err != nil:
+			return nil, err
+		case record.ReceiptAgent(receipt) == d.AgentKey():
+			return receipt, nil
+		}
+		atOtherAgent = cmp.Or(atOtherAgent, receipt)
 	}
 
-	return receipt, nil
+	return atOtherAgent, nil
 }
 
 // loadReceiptWithoutEndpoint loads the receipt of a job whose RemoteAgent is missing or unresolved, and the jobs that
@@ -103,7 +126,7 @@ func (r *Reconciler) leaveReceipt(ctx context.Context, rc *reconciliation, recei
 	}
 	receipt.Labels = inherit.Truncate(labels, maxReceiptLabelBytes)
 
-	err = rc.withWritePermit(ctx, func() error { return r.storeReceipt(ctx, receipt) })
+	err = rc.withWritePermit(ctx, func() error { return r.storeReceipt(ctx, d, receipt) })
 	if err == nil {
 		return nil
 	}
@@ -125,15 +148,21 @@ func (r *Reconciler) leaveReceipt(ctx context.Context, rc *reconciliation, recei
 }
 
 // storeReceipt creates a receipt, or replaces the one that an earlier job with the messageId has left.
-func (r *Reconciler) storeReceipt(ctx context.Context, receipt *v1alpha1.DelegationReceipt) error {
+func (r *Reconciler) storeReceipt(
+	ctx context.Context, d *v1alpha1.Delegation, receipt *v1alpha1.DelegationReceipt,
+) error {
 	// Reading first keeps a full quota from refusing a replacement.
-	stored := &v1alpha1.DelegationReceipt{}
-	err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(receipt), stored)
-	if apierrors.IsNotFound(err) {
-		return r.Client.Create(ctx, receipt, client.DisableReadYourWritesConsistency)
-	}
+	stored, err := r.findReceipt(ctx, d)
 	if err != nil {
 		return err
+	}
+
+	// A receipt that keeps an earlier name has to stay in the cache, which the label would end.
+	if stored == nil || stored.Name == receipt.Name {
+		metav1.SetMetaDataLabel(&receipt.ObjectMeta, v1alpha1.ReceiptFormatLabel, record.ReceiptFormat)
+	}
+	if stored == nil {
+		return r.Client.Create(ctx, receipt, client.DisableReadYourWritesConsistency)
 	}
 
 	stored.Labels = receipt.Labels

@@ -33,7 +33,7 @@ func TestReceiptInheritsTheLabelsOfItsJob(t *testing.T) {
 
 		receipt := c.runAndDelete(ns, map[string]string{"team": "books", "app.kubernetes.io/instance": "shop"})
 
-		assert.Equal(t, "labels", receipt.Labels, map[string]string{"team": "books"})
+		assert.Equal(t, "labels", receipt.Labels, withFormat(map[string]string{"team": "books"}))
 	})
 
 	t.Run("a replaced receipt has the labels of the later job", func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestReceiptInheritsTheLabelsOfItsJob(t *testing.T) {
 
 		receipt := c.runAndDelete(ns, map[string]string{"owner": "ann"})
 
-		assert.Equal(t, "labels", receipt.Labels, map[string]string{"owner": "ann"})
+		assert.Equal(t, "labels", receipt.Labels, withFormat(map[string]string{"owner": "ann"}))
 	})
 
 	t.Run("the largest labels are cut to 1 KiB, and displace no short one", func(t *testing.T) {
@@ -57,8 +57,13 @@ func TestReceiptInheritsTheLabelsOfItsJob(t *testing.T) {
 		receipt := c.runAndDelete(ns, labels)
 
 		want := map[string]string{"team": "books", longestKey(0): longestValue, longestKey(1): longestValue}
-		assert.Equal(t, "labels", receipt.Labels, want)
+		assert.Equal(t, "labels", receipt.Labels, withFormat(want))
 	})
+}
+
+func withFormat(labels map[string]string) map[string]string {
+	labels[v1alpha1.ReceiptFormatLabel] = record.ReceiptFormat
+	return labels
 }
 
 // runAndDelete runs a job with a fixed messageId, deletes it, and returns its receipt.

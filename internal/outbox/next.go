@@ -42,6 +42,11 @@ func (dec *decision) planLifecycle() Step {
 		return jobDecision{dec}.planStatusReset()
 	}
 
+	// In a status of an earlier format, a missing field would read as permission to retry.
+	if record.NeedsMigration(dec.Delegation) && !dec.record.IsFinalized() {
+		return Update{Status: *record.Migrate(dec.Delegation)}
+	}
+
 	// Duplicate tasks are canceled in every other state, because they may be doing the work a second time.
 	if step := dec.planDuplicateCancel(); step != nil {
 		return step

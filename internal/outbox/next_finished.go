@@ -24,6 +24,9 @@ func NextFromSummary(summary *record.Summary, now time.Time, hasDependents bool)
 	if summary.Deleted {
 		return planFinishedDeletion(summary)
 	}
+	if summary.NeedsMigration {
+		return ReadObject{}
+	}
 
 	expiry := summary.Expiry
 	resultsExpiry := summary.ResultsExpiry

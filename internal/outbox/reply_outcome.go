@@ -231,6 +231,7 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 	}
 
 	draft.setRetryNeedsForce()
+	draft.Delivery.Internal.Format = record.StatusFormat
 	update := Update{
 		Status: draft.DelegationStatus,
 		Event:  statusEvent(&job.Record.Status, &draft.DelegationStatus),

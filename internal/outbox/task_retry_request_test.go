@@ -348,6 +348,7 @@ func TestRequestAppliesToOneRetry(t *testing.T) {
 			Delivery:           v1alpha1.DeliveryStatus{MessageID: "m-71", Retry: 1},
 			ObservedGeneration: 2,
 		}
+		w.Delegation.Status.Delivery.Internal.Format = record.StatusFormat
 	}
 
 	runCases(t, map[string]testCase{

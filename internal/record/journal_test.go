@@ -100,7 +100,7 @@ func TestParseJournal(t *testing.T) {
 // Other releases have to read this JSON.
 func TestJournalOfARetryHasAStableFormat(t *testing.T) {
 	const member = `"retry":{"number":2,"earlierTasks":1,"earlierAttempts":1,"started":"2026-09-30T12:00:00.123456789Z",` +
-		`"requested":true,"request":3,"author":"anna"}`
+		`"requested":true,"forced":false,"request":3,"author":"anna"}`
 	retry := Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 1, Started: start, Requested: true, Request: 3, Author: "anna"}
 
 	cases := map[string]struct {

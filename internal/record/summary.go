@@ -50,6 +50,8 @@ type Summary struct {
 	HasFixedContext bool
 	// SpecObserved is true if the status reflects the latest spec.
 	SpecObserved bool
+	// NeedsMigration is true if the status has to be rewritten in the current format.
+	NeedsMigration bool
 
 	// MessageID is the ID of the first message.
 	MessageID string
@@ -154,6 +156,7 @@ func (r *Record) Summarize() *Summary {
 		HasFinalizer:    r.HasFinalizer(),
 		HasFixedContext: d.Spec.ContextID != "",
 		SpecObserved:    status.ObservedGeneration == d.Generation,
+		NeedsMigration:  NeedsMigration(d),
 
 		MessageID:     MessageID(d),
 		SentMessageID: r.SentMessageID(),

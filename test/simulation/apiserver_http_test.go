@@ -16,6 +16,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/json"
 )
 
@@ -150,6 +151,7 @@ func (a *apiServer) serveWatch(r apiRequest, drawLag func() time.Duration) *http
 		ctx:        ctx,
 		cancel:     cancel,
 		collection: r.key,
+		selector:   mustGet(labels.Parse(r.URL.Query().Get("labelSelector"))),
 		isMetadata: r.isMetadata,
 		drawLag:    drawLag,
 		seen:       mustGet(strconv.Atoi(r.URL.Query().Get("resourceVersion"))),
@@ -163,6 +165,7 @@ type watcher struct {
 	ctx        context.Context
 	cancel     context.CancelFunc
 	collection objectKey
+	selector   labels.Selector
 	isMetadata bool
 	drawLag    func() time.Duration
 	// seen is the last resourceVersion that the watcher has passed.
@@ -201,7 +204,7 @@ func (w *watcher) findNext() (*version, chan struct{}) {
 
 	for _, v := range w.api.history[w.seen:] {
 		w.seen++
-		if w.collection.contains(v.key) {
+		if w.collection.contains(v.key) && w.selector.Matches(labels.Set(v.object.GetLabels())) {
 			return v, nil
 		}
 	}

@@ -72,6 +72,7 @@ func allScenarios() map[string]func(*world) {
 		formScenarios,
 		inputTimeoutScenarios,
 		lifecycleScenarios,
+		migrationScenarios,
 		newestCallScenarios,
 		pollScenarios,
 		queueScenarios,

@@ -33,6 +33,7 @@ rules:
   - get
   - list
   - update
+  - watch
 - apiGroups:
   - a2a.delegation.dev
   resources:

@@ -40,7 +40,8 @@ func Options(namespaces []string) ctrlcache.Options {
 		DefaultTransform:  trimObject,
 		NewInformer:       newInformer,
 		ByObject: map[client.Object]ctrlcache.ByObject{
-			&v1alpha1.Delegation{}: {Transform: TrimDelegation},
+			&v1alpha1.Delegation{}:        {Transform: TrimDelegation},
+			&v1alpha1.DelegationReceipt{}: {Label: selectEarlierReceipts()},
 		},
 	}
 }

@@ -27,6 +27,7 @@ var ownKinds = []string{
 	kindName(&v1alpha1.Delegation{}),
 	kindName(&v1alpha1.RemoteAgent{}),
 	kindName(&v1alpha1.DelegationSchedule{}),
+	kindName(&v1alpha1.DelegationReceipt{}),
 }
 
 // NamespaceAccess keeps the manager working when it isn't allowed to list some of its namespaces, for example because

@@ -101,6 +101,8 @@ func trimObject(in any) (any, error) {
 	switch obj := obj.(type) {
 	case *v1alpha1.DelegationSchedule:
 		dropLargeTemplate(obj)
+	case *v1alpha1.DelegationReceipt:
+		keepIndexedFields(obj)
 	case *metav1.PartialObjectMetadata:
 		keepVersionAndOwner(obj)
 	}

@@ -149,7 +149,7 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 		return fmt.Errorf("%s is %s, and only failed jobs can be retried. %s", d.Name, d.Status.Phase, rerun)
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s was canceled, which is final. %s", d.Name, rerun)
-	case d.Status.RetryNeedsForce && !r.Force:
+	case record.CurrentStatus(d).RetryNeedsForce && !r.Force:
 		return r.explainMissingForce(d)
 	}
 	return nil

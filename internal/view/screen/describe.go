@@ -255,7 +255,7 @@ func explainStop(d *v1alpha1.Delegation) string {
 	}
 
 	stopped := slices.Contains([]string{"Pending", "Rejected", "Undelivered", "Unknown"}, state.Phase(d))
-	riskyRetry := record.CanRetry(d) && d.Status.RetryNeedsForce
+	riskyRetry := record.CanRetry(d) && record.CurrentStatus(d).RetryNeedsForce
 	needsExplanation := stopped || riskyRetry || state.IsBlocked(d) || distinctReason(d) != ""
 	if !needsExplanation {
 		return ""

@@ -14,7 +14,7 @@ import (
 
 // MayBeDone reports whether a failed job's latest task may have done all of its work, or may still do it.
 func MayBeDone(job *v1alpha1.Delegation) bool {
-	return job.Status.RetryNeedsForce && !record.ShowsNoWork(job)
+	return record.CurrentStatus(job).RetryNeedsForce && !record.ShowsNoWork(job)
 }
 
 // MayBePartlyDone reports whether a failed job has had a task whose side effects a retry would repeat.
@@ -68,7 +68,7 @@ func IsSafeToRetry(job *v1alpha1.Delegation) bool {
 	if job.Spec.SafeToRepeat {
 		return true
 	}
-	if job.Status.RetryNeedsForce {
+	if record.CurrentStatus(job).RetryNeedsForce {
 		return false
 	}
 	return !MayBePartlyDone(job) || hasFailedBeforeExpectedTools(job)

@@ -65,6 +65,9 @@ func NewCluster(t *testing.T, mgr ctrl.Manager) *Cluster {
 	if err := cache.IndexDelegations(mgr); err != nil {
 		t.Fatal(err)
 	}
+	if err := cache.IndexReceipts(mgr); err != nil {
+		t.Fatal(err)
+	}
 	admin, err := client.New(Config, client.Options{Scheme: mgr.GetScheme()})
 	if err != nil {
 		t.Fatal(err)

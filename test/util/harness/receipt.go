@@ -10,7 +10,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Receipt returns a valid DelegationReceipt of a completed job. No job finds it, because its name isn't a hash.
+// Receipt returns a valid DelegationReceipt of a completed job.
 func (s *Space) Receipt(name, messageID string) *v1alpha1.DelegationReceipt {
 	return &v1alpha1.DelegationReceipt{
 		ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: name},

@@ -74,6 +74,7 @@ rules:
   - get
   - list
   - update
+  - watch
 - apiGroups:
   - a2a.delegation.dev
   resources:

@@ -76,6 +76,7 @@ rules:
   - get
   - list
   - update
+  - watch
 - apiGroups:
   - a2a.delegation.dev
   resources:
