@@ -79,9 +79,15 @@ func TestRestoreFromABackup(t *testing.T) {
 			manager.Stop()
 			before := tasks(agent)
 
-			saved := backUp(t, s, "d")
-			wipe(t, s, original)
-			restore(t, s, saved, tc.withStatus)
+			if tc.withStatus {
+				backup := takeBackup(t, s, documented(t, backupSection))
+				loseNamespace(s)
+				restoreBackup(t, s, backup)
+			} else {
+				backup := writeObject(t, backUp(t, s, "d"))
+				wipe(t, s, original)
+				s.Kubectl("create", "-f", backup)
+			}
 			s.StartManager()
 
 			d := requireOutcome(t, s, "d", tc.want)
@@ -132,14 +138,4 @@ func writeObject(t *testing.T, object *unstructured.Unstructured) string {
 	must(t, os.WriteFile(path, text, 0o600))
 
 	return path
-}
-
-// restore creates an object as a backup tool does, optionally with its status.
-func restore(t *testing.T, s *harness.Space, saved *unstructured.Unstructured, withStatus bool) {
-	t.Helper()
-	path := writeObject(t, saved)
-	s.Kubectl("create", "-f", path)
-	if withStatus {
-		s.Kubectl("apply", "--server-side", "--subresource=status", "--field-manager=restore", "-f", path)
-	}
 }

@@ -6,8 +6,6 @@ package gitops
 import (
 	"testing"
 
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
@@ -26,11 +24,10 @@ func TestMoveToAnotherCluster(t *testing.T) {
 	names := []string{"working", "unsent"}
 
 	// In the old cluster.
-	saved := map[string]*unstructured.Unstructured{}
 	for _, name := range names {
 		s.Kubectl("patch", "delegation", name, "--type=merge", `--patch={"spec":{"suspend":true}}`)
-		saved[name] = backUp(t, s, name)
 	}
+	backup := takeBackup(t, s, documented(t, backupSection))
 	for _, name := range names {
 		s.Kubectl("patch", "delegation", name, "--type=merge", `--patch={"spec":{"deletionPolicy":"Orphan"}}`)
 		s.Kubectl("delete", "delegation", name)
@@ -42,10 +39,8 @@ func TestMoveToAnotherCluster(t *testing.T) {
 	}
 
 	// In the new cluster.
-	for _, name := range names {
-		const withStatus = true
-		restore(t, s, saved[name], withStatus)
-	}
+	loseNamespace(s)
+	restoreBackup(t, s, backup)
 	s.StartManager()
 	for _, name := range names {
 		s.Kubectl("patch", "delegation", name, "--type=merge", `--patch={"spec":{"suspend":false}}`)
