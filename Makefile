@@ -133,7 +133,7 @@ docs-api: $(CRD_REF_DOCS) ## Generate docs/api-reference.md.
 .PHONY: lint-workflows
 lint-workflows: $(TOOLS)/actionlint $(TOOLS)/shellcheck ## Check the GitHub workflows and the scripts that they run.
 	$(TOOLS)/actionlint -shellcheck $(TOOLS)/shellcheck
-	$(TOOLS)/shellcheck .ci/run hack/{audit,control-plane,prepare-release,release,rename,render-manifests,test-kubernetes,without-network}.sh
+	$(TOOLS)/shellcheck .ci/run hack/{audit,build-format,control-plane,prepare-release,release,rename,render-manifests,test-kubernetes,without-network}.sh
 
 .PHONY: test-all
 test-all: interop-deps $(if $(shell command -v micromamba),$(TOOLS)/argocd) $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests: also crashes, installation, GitOps, the web UI, the proxy and other SDKs.
@@ -177,6 +177,19 @@ test-argocd: control-plane build $(HELM) $(TOOLS)/argocd $(TOOLS)/redis-server #
 test-release: control-plane $(RELEASE_TOOLS) $(GOLANGCI_LINT) $(addprefix $(TOOLS)/,kubectl-krew ruff) ## Rename and prepare a copy, check it, and release it to a local registry. Needs root, buildah and docker-registry.
 	go mod download && go -C cmd/notifier mod download
 	go -C test/integration/install test -vet=off -count=1 -timeout=120m -v -run TestPreparedCopy -release=$(RELEASE_GO) $(TEST_FLAGS)
+
+# FORMATS has the last commit of each stored format, oldest first. CI upgrades only from the newest.
+FORMATS += 2488dbea
+FORMATS += 0c9309b0
+FORMATS += 320f4211
+UPGRADE_FROM ?= $(if $(filter true,$(CI)),$(lastword $(FORMATS)),$(FORMATS))
+
+$(BIN)/formats/%/manager:
+	$(FEWER_COLLECTIONS) hack/build-format.sh $* $(@D)
+
+.PHONY: test-upgrade
+test-upgrade: control-plane build $(HELM) $(UPGRADE_FROM:%=$(BIN)/formats/%/manager) ## Run jobs with the commits of UPGRADE_FROM, upgrade as the docs say, and check that nothing is lost.
+	go -C test/integration/install test -vet=off -count=1 -timeout=30m -parallel=200 -run TestUpgrade -upgrade-from='$(UPGRADE_FROM)' $(TEST_FLAGS)
 
 .PHONY: test-browser
 test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web UI in Chromium, and write the screenshots of the docs.

@@ -19,6 +19,7 @@ jobs:
         - test-argocd
         - test-browser
         - test-release
+        - test-upgrade CI=false # from all formats
         - test-defects
         - model
         - fuzz

@@ -254,7 +254,8 @@ func (s *Space) StartDeployment(namespace, name string, flags ...string) *Proces
 		"--leader-election-namespace", namespace,
 		"--health-probe-bind-address", FreeAddress(s.t),
 	}
-	return StartProcess(s.t, testenv.Binary(s.t, "manager"), slices.Concat(container.Args, localFlags, flags)...)
+	binary := cmp.Or(s.ManagerBinary, testenv.Binary(s.t, "manager"))
+	return StartProcess(s.t, binary, slices.Concat(container.Args, localFlags, flags)...)
 }
 
 // Kubectl runs kubectl as an administrator in the namespace and returns what it printed.
