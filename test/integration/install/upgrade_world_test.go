@@ -76,7 +76,7 @@ func (op *operator) upgrade(team *team) {
 		commands = readSubsection(op.t, "CHANGELOG.md", "#### Convert onUnknown in the cluster")
 	}
 
-	team.shell(fmt.Sprintf("CHART=%q IMAGE=registry.example.com/operator VERSION=dev-2\n%s", chart(op.t), commands))
+	team.shell(fmt.Sprintf("CHART=%q IMAGE=registry.example.com/operator VERSION=dev-2 REPLICAS=1\n%s", chart(op.t), commands))
 	team.shell(readSubsection(op.t, "CHANGELOG.md", "#### Convert onUnknown in manifests and backups"))
 	op.hasOnUnknown = false
 
