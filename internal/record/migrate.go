@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
@@ -109,7 +107,11 @@ func doubtFailure(d *v1alpha1.Delegation, status *v1alpha1.DelegationStatus) {
 }
 
 func firstCalledExpectedTool(d *v1alpha1.Delegation) string {
-	for _, tool := range ptr.Deref(d.Spec.Expect, v1alpha1.Expectation{}).Tools {
+	if d.Spec.Expect == nil {
+		return ""
+	}
+
+	for _, tool := range d.Spec.Expect.Tools {
 		if FindTool(d.Status.Tools, tool.Name) != nil {
 			return tool.Name
 		}

@@ -58,5 +58,5 @@ func (w *world) renameReceipt(name string) {
 	receipt.Object["metadata"] = map[string]any{"namespace": books, "name": name}
 
 	w.deleteReceipts()
-	mustGet(w.api.do(w.newTerminal(restoreCommand).by, http.MethodPost, objectKey{receipts, books, name}, false, mustGet(json.Marshal(receipt))))
+	must(w.newTerminal(restoreCommand).write(http.MethodPost, objectKey{receipts, books, name}, mustGet(json.Marshal(receipt))))
 }

@@ -49,11 +49,11 @@ var finishedStories = []story{
 	{name: "large-result", script: "big", before: steps(ends), after: steps(hasLargeResult)},
 	{name: "direct", script: "direct", before: steps(ends)},
 	{name: "direct-unmet", script: "direct", spec: lines("expect: {text: Paid}"), before: steps(ends)},
-	{name: "unmet", spec: lines(expectsPay), before: steps(ends), after: steps(refused("retry", "--force"))},
+	{name: "unmet", spec: lines(expectsPay), before: steps(ends), after: steps(needsForce)},
 	{name: "failed", script: "fail", before: steps(ends)},
 	{name: "failed-before-work", script: "fail", spec: lines(expectsPay), before: steps(ends)},
-	{name: "failed-after-work", script: "pay fail", spec: lines(expectsPay), before: steps(ends), after: steps(refused("retry", "--force"))},
-	{name: "failed-after-error", script: "error fail", spec: lines(expectsPay), before: steps(ends), after: steps(refused("retry", "--force"))},
+	{name: "failed-after-work", script: "pay fail", spec: lines(expectsPay), before: steps(ends), after: steps(needsForce)},
+	{name: "failed-after-error", script: "error fail", spec: lines(expectsPay), before: steps(ends), after: steps(needsForce)},
 	{name: "rejected", script: "ask", spec: lines(expectsPay), before: steps(asks, run("reply --reject"), ends)},
 	{
 		name: "rejected-after-work", script: "error ask", spec: lines(expectsPay),
@@ -61,7 +61,7 @@ var finishedStories = []story{
 		after:  steps(refused("resolve --done --as=editor", "approve verb")),
 	},
 	{name: "canceled", script: "run", before: steps(works, run("cancel"), ends)},
-	{name: "abandoned", script: "pay lose", before: steps(isUnknown, run("resolve --abandon"), ends), after: steps(refused("retry", "--force"))},
+	{name: "abandoned", script: "pay lose", before: steps(isUnknown, run("resolve --abandon"), ends), after: steps(needsForce)},
 	{name: "marked-as-done", script: "pay lose", before: steps(isUnknown, run("resolve --done"), ends)},
 
 	{name: "deleted", script: "pay", before: steps(ends, deleted), after: steps(applied, ends, deleted, applied)},
@@ -94,7 +94,10 @@ var unfinishedStories = []story{
 
 	{name: "retry-due", script: "fail", spec: lines(retryLater, repeatable), before: steps(awaitsRetry), isBrief: true, serverSide: true},
 	{name: "retry-due-before-work", script: "fail", spec: lines(retryLater, expectsPay), before: steps(awaitsRetry), isBrief: true},
-	{name: "retry-due-after-work", script: "pay fail", spec: lines(retryLater, expectsPay, repeatable), before: steps(awaitsRetry), isBrief: true},
+	{
+		name: "retry-due-after-work", script: "pay fail", spec: lines(retryLater, expectsPay, repeatable),
+		before: steps(awaitsRetry), isBrief: true,
+	},
 	{name: "retry-due-after-error", script: "error fail", spec: lines(retryLater, expectsPay), before: steps(hasFailedTask), isBrief: true},
 	{name: "in-flight", script: "pay hold", agent: "listing", before: steps(arrives), isBrief: true},
 	{name: "in-flight-at-the-proxy", script: "pay hold", agent: "proxied", before: steps(arrives), isBrief: true},
@@ -153,6 +156,8 @@ func refused(command, remedy string) step {
 		}
 	}
 }
+
+func needsForce(p *player) { refused("retry", "--force")(p) }
 
 func suspend(value bool) step {
 	return func(p *player) { p.Patch(p.name, fmt.Sprintf(`{"spec": {"suspend": %t}}`, value)) }

@@ -118,7 +118,8 @@ func (op *operator) newTeam() *team {
 	team := &team{Space: op.Space(t), op: op, payer: startPayer(t), dir: t.TempDir()}
 	op.teams = append(op.teams, team)
 
-	team.proxyArgs = []string{"--listen=" + harness.FreeAddress(t), "--store=sqlite:" + filepath.Join(t.TempDir(), "proxy.db"), "--lookup=none"}
+	store := filepath.Join(t.TempDir(), "proxy.db")
+	team.proxyArgs = []string{"--listen=" + harness.FreeAddress(t), "--store=sqlite:" + store, "--lookup=none"}
 	team.restartProxy()
 
 	team.Kubectl("create", "rolebinding", "editor", "--clusterrole=edit", "--user=editor")
