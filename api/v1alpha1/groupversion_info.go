@@ -55,6 +55,8 @@ const (
 	ReceiptFormatLabel = "a2a.delegation.dev/receipt-format"
 	// DeduplicationExtensionURI is the card extension of agents that deduplicate by messageId.
 	DeduplicationExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplication/v1"
+	// ReportedWorkExtensionURI is the card extension of agents that do all of their work in reported calls of tools.
+	ReportedWorkExtensionURI = "https://a2a.delegation.dev/extensions/reported-work/v1"
 	// MessageDigestMetadataKey is the message metadata key for the SHA-256 of spec.message and spec.requestMetadata.
 	// The operator compares the digest when it finds the messageId in a task's history.
 	MessageDigestMetadataKey = "https://a2a.delegation.dev/message-digest"

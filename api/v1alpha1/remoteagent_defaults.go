@@ -69,3 +69,11 @@ func (r *RemoteAgent) IsShared() bool {
 	from := r.Spec.AllowedNamespaces.From
 	return from == NamespacesFromAll || from == NamespacesFromSelector
 }
+
+// ReportsAllWork reports whether the spec, or else the card, declares that all work happens in reported calls.
+func (r *RemoteAgent) ReportsAllWork() bool {
+	if declared := r.Spec.Contract.ReportsAllWork; declared != nil {
+		return *declared
+	}
+	return r.Status.Card != nil && r.Status.Card.ReportsAllWork
+}

@@ -68,8 +68,12 @@ func (r *Reconciler) supplementFromCard(
 		return checkResult{needsRetry: true, warning: warning}
 	}
 
-	retention := agentclient.RetentionAt(card, *status.Endpoint)
+	retention := card.Retention
 	status.Card = &card.Status
+	if !agentclient.Describes(card, *status.Endpoint) {
+		retention = 0
+		status.Card.ReportsAllWork = false
+	}
 	status.Deduplication = deduplication(agent, retention)
 
 	if retention != card.Retention && agent.Spec.Contract.Deduplication == nil {

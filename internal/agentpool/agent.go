@@ -217,6 +217,7 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 		ConsistencyDelay:     lookup.ConsistencyDelay.Duration,
 		LookupRetention:      lookup.Retention.Duration,
 		AttemptTimeout:       delivery.AttemptTimeout.Duration,
+		ReportsAllWork:       ra.ReportsAllWork(),
 		ChoosesContextIDs:    ra.Spec.Contract.ContextID == v1alpha1.ContextIDServer,
 		Suspended:            ra.Spec.Suspend,
 		HasSessions:          ra.Spec.SessionHeader != "",

@@ -12,7 +12,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
@@ -124,20 +123,16 @@ func replaceLoopback(iface v1alpha1.AgentInterface, cardURL *url.URL) string {
 	return endpoint.String()
 }
 
-// RetentionAt returns a card's Retention for an endpoint from spec.interfaces. It is zero outside the card's base
-// URL, because such an endpoint may bypass the proxy that made the promise.
-func RetentionAt(card *Card, iface v1alpha1.AgentInterface) time.Duration {
+// Describes reports whether a card's promises apply to an endpoint from spec.interfaces. Outside the card's base URL,
+// an endpoint may be another agent, or bypass the proxy that made them.
+func Describes(card *Card, iface v1alpha1.AgentInterface) bool {
 	cardURL, err := url.Parse(card.Status.URL)
 	if err != nil {
-		return 0
+		return false
 	}
 
 	endpoint, err := url.Parse(iface.URL)
-	if err != nil || !isUnderBaseURL(endpoint, cardURL) {
-		return 0
-	}
-
-	return card.Retention
+	return err == nil && isUnderBaseURL(endpoint, cardURL)
 }
 
 // isUnderBaseURL reports whether an endpoint is at or below the base URL of a card. Behind a gateway, the other paths

@@ -89,6 +89,8 @@ func (c *Card) addExtension(extension Object) {
 	switch uri {
 	case v1alpha1.DeduplicationExtensionURI:
 		c.Retention = decodeRetention(extension.Object("params"))
+	case v1alpha1.ReportedWorkExtensionURI:
+		c.Status.ReportsAllWork = true
 	case forms.HITLExtension, forms.StructuredInputExtension:
 		if !slices.Contains(c.Status.Internal.ActiveExtensions, uri) {
 			c.Status.Internal.ActiveExtensions = append(c.Status.Internal.ActiveExtensions, uri)

@@ -46,6 +46,8 @@ type Profile struct {
 	// Caller is the digest of the references to the credentials, if any. Rotating a Secret doesn't change it.
 	Caller string
 
+	// ReportsAllWork is true if the agent does no work outside the calls that its tasks' histories show.
+	ReportsAllWork bool
 	// ChoosesContextIDs is true if the agent, rather than the operator, chooses contextIds.
 	ChoosesContextIDs bool
 	// Suspended is true if no task may start.

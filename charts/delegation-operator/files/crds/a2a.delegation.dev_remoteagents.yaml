@@ -501,6 +501,13 @@ spec:
                     required:
                     - mode
                     type: object
+                  reportsAllWork:
+                    description: |-
+                      reportsAllWork declares that all of the agent's work happens in calls of tools, and that a task's history shows
+                      each call before it runs. A failed task without any call has then done nothing, so spec.retry repeats it.
+                      That isn't true of a workflow's functions, a graph's plain nodes, or a sub-agent whose calls are hidden.
+                      If the field is absent, the operator uses the reported-work extension in the agent's card.
+                    type: boolean
                   taskLookup:
                     default: {}
                     description: |-
@@ -1018,6 +1025,10 @@ spec:
                   pushNotifications:
                     description: pushNotifications is true if the agent sends push
                       notifications.
+                    type: boolean
+                  reportsAllWork:
+                    description: reportsAllWork is true if the card has the reported-work
+                      extension, and describes the endpoint in use.
                     type: boolean
                   requiredExtensions:
                     description: |-
