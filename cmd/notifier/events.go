@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	viewstate "github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -129,14 +130,19 @@ func stallEvents(d *v1alpha1.Delegation) []event {
 // failureEvents omits an abandoned Delegation, which is reported as a decision.
 func failureEvents(d *v1alpha1.Delegation) []event {
 	reason := d.Status.Reason()
-	if reason.Class() != v1alpha1.ClassFailed || reason == v1alpha1.ReasonAbandoned {
+	if reason.Class() != v1alpha1.ClassFailed || reason == v1alpha1.ReasonAbandoned || record.HasSucceeded(&d.Status) {
 		return nil
+	}
+
+	outcome := "has failed"
+	if reason == v1alpha1.ReasonResultMissing {
+		outcome = "is done, but its result is missing"
 	}
 
 	return []event{{
 		key:     retryPrefix(d) + "failure",
 		trigger: onFailure,
-		title:   fmt.Sprintf("the work for agent %s has failed (%s)", d.Spec.AgentRef.Name, reason),
+		title:   fmt.Sprintf("the work for agent %s %s (%s)", d.Spec.AgentRef.Name, outcome, reason),
 		text:    d.Status.Message(),
 		time:    ptr.Deref(d.Status.CompletionTime, d.CreationTimestamp).Time,
 	}}

@@ -7,13 +7,14 @@ import (
 	"fmt"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	viewstate "github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-// completionEvents returns an event if d is a completed job, unless it was restored from a backup.
+// completionEvents returns an event if d is a job that has succeeded, unless it was restored from a backup.
 func completionEvents(d *v1alpha1.Delegation) []event {
 	status := &d.Status
-	completed := status.Phase == v1alpha1.PhaseCompleted && status.CompletionTime != nil
+	completed := record.HasSucceeded(status) && status.CompletionTime != nil
 	if !completed || d.Spec.Continues != nil {
 		return nil
 	}

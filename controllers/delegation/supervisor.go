@@ -152,7 +152,7 @@ func (r *Reconciler) reportWait(ctx context.Context, rc *reconciliation, update 
 	d := rc.delegation.DeepCopy()
 	d.Status = update.Status
 
-	write := func(ctx context.Context) error { return r.writeStatus(ctx, d) }
+	write := func(ctx context.Context) error { return r.writeStatus(ctx, d, update) }
 	if err := rc.writeWhileSending(ctx, write); err != nil {
 		return err
 	}

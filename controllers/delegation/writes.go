@@ -111,10 +111,10 @@ func (r *Reconciler) writeUpdate(ctx context.Context, d *v1alpha1.Delegation, up
 		return err
 	}
 
-	err := r.writeStatus(ctx, d)
+	err := r.writeStatus(ctx, d, update)
 	refused := apierrors.IsInvalid(err) || apierrors.IsRequestEntityTooLargeError(err)
 	if refused && update.ResultToStore != nil {
-		return r.writeStatusWithoutResults(ctx, d, err)
+		return r.writeStatusWithoutResults(ctx, d, update, err)
 	}
 
 	return err
@@ -139,15 +139,17 @@ func (r *Reconciler) writeMetadata(ctx context.Context, d *v1alpha1.Delegation, 
 	return nil
 }
 
-func (r *Reconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation) error {
+func (r *Reconciler) writeStatus(ctx context.Context, d *v1alpha1.Delegation, update outbox.Update) error {
 	d.Status.StoredBytes = d.Status.ComputeStoredBytes()
-	outbox.ReportStoredResults(d)
+	outbox.ReportStoredResults(d, update)
 
 	return r.Client.Status().Update(ctx, d)
 }
 
 // writeStatusWithoutResults salvages a status that the API server has refused. Its ids, phase and reason matter most.
-func (r *Reconciler) writeStatusWithoutResults(ctx context.Context, d *v1alpha1.Delegation, refusal error) error {
+func (r *Reconciler) writeStatusWithoutResults(
+	ctx context.Context, d *v1alpha1.Delegation, update outbox.Update, refusal error,
+) error {
 	loggerFor(ctx, d).Error(refusal, "the API server rejected the status; writing it without results")
 
 	cause := "the API server refused the status: " + textutil.Truncate(refusal.Error(), maxLoggedBytes)
@@ -160,7 +162,7 @@ func (r *Reconciler) writeStatusWithoutResults(ctx context.Context, d *v1alpha1.
 		d.Status.Questions[i].Results = omitted
 	}
 
-	return r.writeStatus(ctx, d)
+	return r.writeStatus(ctx, d, update)
 }
 
 // storeError is the first failure, within a reconcile, to store the results of a response.

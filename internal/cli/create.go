@@ -39,11 +39,11 @@ With NAME or --message-id, you can repeat the command. It then finds the existin
 nothing. That also holds if a ConfigMap that the message refers to has changed. Only --message-id also keeps
 the work from being repeated after the job is deleted.
 
-Without --expect-text, --expect-data or --expect-tool, a job completes on the agent's word. With them, it fails if
-that evidence is missing. A JSON pattern needs only the members that matter.
+Without --expect-text, --expect-data or --expect-tool, a job completes on the agent's word, unless its task contradicts
+that. With them, it fails if that evidence is missing. A JSON pattern needs only the members that matter.
 
-A failed or lost task may have done part of its work, which a retry repeats. --retries covers a failed task.
-With --safe-to-repeat, it also covers a lost task and one that has called an expected tool.
+A failed or lost task may have done part of its work. So --retries needs --safe-to-repeat, unless the task has called
+no tool and its agent declares that it reports all of its work.
 
 --from-schedule starts an extra run of a schedule. With --at, it backfills a run that the schedule has missed.
 
@@ -148,7 +148,28 @@ func (d *draft) submitJob(ctx context.Context, args []string) error {
 	if err := d.checkAgentName(ctx); err != nil {
 		return err
 	}
+	d.warnOfFutileRetries(ctx)
+
 	return d.submit(ctx)
+}
+
+// warnOfFutileRetries warns if no failure at the job's agent could permit a retry.
+func (d *draft) warnOfFutileRetries(ctx context.Context) {
+	if d.Spec.Retry == nil || d.Spec.SafeToRepeat {
+		return
+	}
+
+	agent := &v1alpha1.RemoteAgent{}
+	key := client.ObjectKey{Namespace: cmp.Or(d.Spec.AgentRef.Namespace, d.namespace), Name: d.Spec.AgentRef.Name}
+	isReadable := d.dryRun != "client" && d.client.Get(ctx, key, agent) == nil
+
+	switch {
+	case !isReadable:
+		d.note("warning: without --safe-to-repeat, --retries needs an agent that declares contract.reportsAllWork")
+	case !agent.ReportsAllWork():
+		d.note("warning: --retries has no effect, because RemoteAgent %s doesn't declare contract.reportsAllWork. "+
+			"If the job may run twice, add --safe-to-repeat", agent.Name)
+	}
 }
 
 // setNotAfter turns a duration into a fixed time, which doesn't move when the manifest is applied again.

@@ -121,7 +121,7 @@ func (d *draft) bindLimits(c *cobra.Command) {
 		return err
 	})
 
-	f.Func("retries", "retry a failed task up to `N` times, which may repeat part of its work", func(text string) error {
+	f.Func("retries", "retry a failed task up to `N` times, if that is known to be safe", func(text string) error {
 		limit, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {
 			return errors.New("specify a number, such as 3")

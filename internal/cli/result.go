@@ -39,10 +39,10 @@ func isCompletedJob(d *v1alpha1.Delegation) bool {
 	return d.Spec.Continues == nil && d.Status.Phase == v1alpha1.PhaseCompleted
 }
 
-// hasUnverifiedResult reports whether a job has a main result, although it has failed because of spec.expect.
+// hasUnverifiedResult reports whether a job has a main result, although it has failed for lack of evidence.
 func hasUnverifiedResult(d *v1alpha1.Delegation) bool {
 	main := d.Status.FindArtifact("")
-	return main != nil && !main.Truncated && state.CanMarkFailureDone(d)
+	return main != nil && !main.Truncated && !isCompletedJob(d) && state.CanMarkFailureDone(d)
 }
 
 func hasPrintableResult(d *v1alpha1.Delegation) bool {

@@ -48,11 +48,13 @@ type toolCall struct {
 	failed bool
 	// turn is the number of user messages before the latest report.
 	turn int
+	// round counts the model's steps. Calls that it has made at once share a round, since their order means nothing.
+	round int
 }
 
 // toolCalls returns the calls that may have run for the job's task, in order. Each is either started or returned.
 func (r Response) toolCalls() []toolCall {
-	calls := mergeReports(r.toolReports())
+	calls := slices.Clone(r.reported)
 
 	for i, call := range calls {
 		if call.stage == awaitingApproval && r.mayBeApproved(call) {
@@ -80,6 +82,7 @@ func (r Response) mayBeApproved(call toolCall) bool {
 func mergeReports(reports []wire.ToolReport) []toolCall {
 	calls := make([]toolCall, 0, len(reports))
 	latest := map[callKey]int{}
+	round, followsResult := 0, false
 
 	for _, report := range reports {
 		next := readReport(report)
@@ -89,9 +92,16 @@ func mergeReports(reports []wire.ToolReport) []toolCall {
 
 		i, isKnown := latest[next.callKey]
 		if isKnown && calls[i].isContinuedBy(next) {
+			next.round = calls[i].round
 			calls[i] = calls[i].advance(next)
+			followsResult = followsResult || report.Result != nil
 			continue
 		}
+
+		if followsResult {
+			round++
+		}
+		next.round, followsResult = round, report.Result != nil
 
 		latest[next.callKey] = len(calls)
 		calls = append(calls, next)

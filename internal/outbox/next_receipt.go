@@ -27,6 +27,9 @@ func (dec jobDecision) outcomeAtDeletion() record.Predecessor {
 	outcome := record.Predecessor{Task: cmp.Or(dec.status.TaskID, inherited.Task)}
 
 	switch {
+	case record.HasSucceeded(dec.status):
+		outcome.Phase = v1alpha1.PhaseCompleted
+		outcome.Reason = v1alpha1.ReasonCompleted
 	case dec.status.Phase.Finished():
 		outcome.Phase = dec.status.Phase
 		outcome.Reason = dec.status.Reason()
@@ -57,6 +60,8 @@ func (dec jobDecision) taskOutcomeAtDeletion() (v1alpha1.Phase, v1alpha1.Reason)
 		return v1alpha1.PhaseWorking, ""
 	case state == v1alpha1.TaskStateCompleted && dec.spec.Expect != nil:
 		return v1alpha1.PhaseFailed, v1alpha1.ReasonExpectationNotMet // or the job would have completed
+	case state == v1alpha1.TaskStateCompleted:
+		return v1alpha1.PhaseWorking, "" // a later job has to read the task, since this one hasn't judged it
 	case dec.status.Verdict.Outcome == v1alpha1.VerdictFailedAfterWork:
 		return v1alpha1.PhaseFailed, v1alpha1.ReasonFailedAfterWork
 	case state != v1alpha1.TaskStateCanceled:

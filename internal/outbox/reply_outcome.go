@@ -231,11 +231,8 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 	}
 
 	draft.setRetryNeedsForce()
-	draft.Delivery.Internal.Format = record.StatusFormat
-	update := Update{
-		Status: draft.DelegationStatus,
-		Event:  statusEvent(&job.Record.Status, &draft.DelegationStatus),
-	}
+	update := jobDec.newUpdate(draft)
+	update.Event = statusEvent(&job.Record.Status, &draft.DelegationStatus)
 	if hasContent {
 		update.ResultToStore = result
 	}

@@ -23,6 +23,13 @@ type Evidence struct {
 	Succeeded *v1alpha1.ExpectedTool
 	// Replies is Rejects if any reply in the task's history is a rejection, and empty if the history doesn't tell.
 	Replies wire.Intent
+	// ProceedsAfterRejection is true if the history has a rejection, and then a reply that is none.
+	ProceedsAfterRejection bool
+
+	// Contradiction names the call that contradicts a report of success, if the job has no spec.expect.
+	Contradiction string
+	// LacksSuccessfulCall is true if the job has no spec.expect, and the response shows no tool's success.
+	LacksSuccessfulCall bool
 
 	// Unmet names the part of spec.expect that doesn't hold, without quoting the agent. It is empty if the expectation
 	// is met, or if the response doesn't report success.

@@ -141,47 +141,12 @@ func TestConditionsFollowAnEditOfAFinishedDelegation(t *testing.T) {
 	}
 }
 
-func TestReportStoredResults(t *testing.T) {
-	tests := map[string]struct {
-		state      v1alpha1.TaskState
-		omitted    *v1alpha1.OmittedArtifacts
-		wantReason v1alpha1.Reason
-	}{
-		"marks a completed job that lacks a result": {
-			state:      v1alpha1.TaskStateCompleted,
-			omitted:    &v1alpha1.OmittedArtifacts{Message: "too large"},
-			wantReason: v1alpha1.ReasonResultMissing,
-		},
-		"leaves a completed job with all its results alone": {
-			state:      v1alpha1.TaskStateCompleted,
-			wantReason: v1alpha1.ReasonCompleted,
-		},
-		"keeps the reason of a job that hasn't completed": {
-			state:      v1alpha1.TaskStateCanceled,
-			omitted:    &v1alpha1.OmittedArtifacts{Message: "too large"},
-			wantReason: v1alpha1.ReasonCanceled,
-		},
-	}
-
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.BindTask(test.state)
-			w.Delegation.Status.OmittedArtifacts = test.omitted
-
-			ReportStoredResults(w.Delegation)
-
-			w.ExpectReason(test.wantReason)
-		})
-	}
-}
-
 func TestConditionMentionsTextsBesideTheMainResult(t *testing.T) {
 	w := newWorld(t)
 	w.BindTask(v1alpha1.TaskStateCompleted)
 	w.Delegation.Status.Result = v1alpha1.Result{Artifact: "york.txt", HasOtherTexts: true}
 
-	ReportStoredResults(w.Delegation)
+	ReportStoredResults(w.Delegation, Update{})
 
 	w.ExpectReason(v1alpha1.ReasonCompleted, "several texts")
 }

@@ -4,6 +4,9 @@
 package outbox
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -11,7 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file is the only path from the end of a task to a job's outcome. task_verdict.go has the rules for spec.expect.
+// This file is the only path from the end of a task to a job's outcome. task_verdict.go weighs the evidence.
 
 // applyEnd applies the end of the task, or a direct message, to the draft. result is the response that has brought it,
 // or nil if that is lost. A job that may still get a retry stays Pending.
@@ -24,6 +27,8 @@ func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 	}
 	if draft.reportsSuccess() && dec.spec.Expect != nil {
 		draft.Verdict = dec.judgeSuccess(draft, evidence)
+	} else if draft.reportsSuccess() {
+		dec.applyDefaultVerdict(draft, evidence, result)
 	}
 
 	if dec.hasSucceeded(draft) {
@@ -50,7 +55,7 @@ func (s *statusDraft) reportsSuccess() bool {
 // hasSucceeded reports whether the agent has reported success, with the evidence that the job expects.
 func (dec jobDecision) hasSucceeded(draft *statusDraft) bool {
 	if dec.spec.Expect == nil {
-		return draft.reportsSuccess()
+		return draft.reportsSuccess() && draft.Verdict.Outcome == ""
 	}
 	return draft.Verdict.Outcome == v1alpha1.VerdictExpectationMet
 }
@@ -77,11 +82,22 @@ func (dec jobDecision) applyOverrule(draft *statusDraft) {
 func (dec jobDecision) explainCompletion(draft *statusDraft, result *CallResult) *record.Report {
 	report := dec.explainSuccess(draft, result)
 
-	if repeated := dec.describeRepeatedTool(draft); repeated != "" {
-		report.Summary = strings.TrimSuffix(repeated+"; "+report.Summary, "; ")
-		report.Message = text.AppendSentence(report.Message, "The tool "+repeated)
+	if caveat := cmp.Or(dec.describeRepeatedTool(draft), dec.describeFailedTool(draft)); caveat != "" {
+		report.Summary = strings.TrimSuffix(caveat+"; "+report.Summary, "; ")
+		report.Message = text.AppendSentence(report.Message, "The tool "+caveat)
 	}
 	return report
+}
+
+// describeFailedTool names the first failure that the model has worked around, if no expectation vouches for that.
+func (dec jobDecision) describeFailedTool(draft *statusDraft) string {
+	failed := slices.IndexFunc(draft.Tools, func(tool v1alpha1.ToolStatus) bool { return tool.Failed > 0 })
+	if dec.spec.Expect != nil || failed < 0 {
+		return ""
+	}
+
+	tool := draft.Tools[failed]
+	return fmt.Sprintf("%s failed in %d of %d calls", tool.Name, tool.Failed, tool.Calls())
 }
 
 // explainSuccess restates the agent's report of success, with a hint if the work may be missing.
@@ -92,7 +108,6 @@ func (dec jobDecision) explainSuccess(draft *statusDraft, result *CallResult) *r
 	case rejection != nil:
 		return dec.explain(text.CompletedAfterRejection, "reply", rejection.Name)
 	case result != nil && draft.lacksResult(result):
-		// VoltAgent 2.10 completes a task that way when a tool needs approval; see docs/contributing/frameworks.md.
 		return dec.explain(text.NoResult)
 	case draft.TaskID == "":
 		return dec.explain(text.RespondedWithoutTask)

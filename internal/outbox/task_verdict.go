@@ -21,9 +21,11 @@ import (
 //	completes             meets spec.expect                               ExpectationMet
 //	completes             doesn't, after a rejection, and proves no call  ApprovalRejected
 //	completes             doesn't                                         ExpectationNotMet
-//	fails                 proves no call of an expected tool              NoCall, which permits spec.retry
-//	fails                 doesn't                                         FailedAfterWork
+//	fails                 proves no call                                  NoCall, which permits spec.retry
+//	fails                 has a call, or the job expects one              FailedAfterWork
 //	expires its question  proves no call                                  NoCall
+//
+// task_verdict_default.go judges a completed task if the job has no spec.expect.
 
 // evidenceOf returns the evidence in a response. result is nil if the response is lost. In that case, or if it was read
 // for an earlier spec, the evidence meets no expectation and rules out no call.
@@ -34,15 +36,6 @@ func (dec jobDecision) evidenceOf(result *CallResult) *Evidence {
 	return &Evidence{Unmet: "its results couldn't be read"}
 }
 
-// recordedEvidence returns what the draft still shows of the evidence behind its verdict.
-func (s *statusDraft) recordedEvidence() *Evidence {
-	evidence := &Evidence{ShowsAllCalls: s.Verdict.Outcome == v1alpha1.VerdictNoCall}
-	if s.Verdict.AfterRejection {
-		evidence.Replies = wire.Rejects
-	}
-	return evidence
-}
-
 // applyTools lists the tools of a task that has ended, and judges the task unless it has completed. It keeps what an
 // earlier response has shown, because the agent may since have dropped the task's history.
 func (dec jobDecision) applyTools(draft *statusDraft, evidence *Evidence) {
@@ -50,30 +43,30 @@ func (dec jobDecision) applyTools(draft *statusDraft, evidence *Evidence) {
 		draft.Tools = evidence.Tools
 	}
 
-	if draft.reportsSuccess() || draft.Verdict.Outcome == v1alpha1.VerdictFailedAfterWork {
-		return
+	outcome := draft.Verdict.Outcome
+	isSettled := outcome == v1alpha1.VerdictFailedAfterWork || (outcome == v1alpha1.VerdictNoCall && !evidence.HasCalls)
+	if !draft.reportsSuccess() && !isSettled {
+		draft.Verdict = dec.judgeFailure(draft, evidence)
 	}
-	draft.Verdict = dec.judgeFailure(draft, evidence)
 }
 
 // judgeFailure returns the verdict on a task that has failed or was canceled, or the zero value if there is none.
+//
+// Any call counts, whatever it has returned: a tool can pay and then report an error, and a job can misspell its tool,
+// omit one, or name one that runs inside a sub-agent.
 func (dec jobDecision) judgeFailure(draft *statusDraft, evidence *Evidence) v1alpha1.Verdict {
 	replies := dec.replyIntent(draft, evidence)
 	verdict := v1alpha1.Verdict{AfterRejection: replies == wire.Rejects}
 
-	// Most agents report no tools, so a failure is judged only if the job names some.
-	isGuardedFailure := draft.hasFailed() && dec.expectsTools()
-
-	// A later job may expect other tools than the deleted one that has sent the message, or none.
-	inheritsWork := dec.record.Predecessor().Reason == v1alpha1.ReasonFailedAfterWork && draft.hasFailed()
+	hasCalls := evidence.HasCalls || len(draft.Tools) > 0
+	inheritsWork := dec.record.Predecessor().Reason == v1alpha1.ReasonFailedAfterWork
+	provesNoCall := dec.Agent.ReportsAllWork && evidence.ShowsAllCalls && !hasCalls && !inheritsWork
+	needsCheck := (hasCalls && !dec.spec.SafeToRepeat) || dec.expectsTools() || verdict.AfterRejection || inheritsWork
 
 	switch {
-	case inheritsWork:
-		verdict.Outcome = v1alpha1.VerdictFailedAfterWork
-		verdict.Message = cmp.Or(dec.calledExpectedTool(draft), "an expected tool") + " may have run"
-	case (isGuardedFailure || dec.hasQuestionTimedOut()) && dec.provesNoCall(draft, evidence):
+	case provesNoCall && (draft.hasFailed() || dec.hasQuestionTimedOut()):
 		verdict.Outcome = v1alpha1.VerdictNoCall
-	case isGuardedFailure:
+	case needsCheck && draft.hasFailed():
 		verdict.Outcome = v1alpha1.VerdictFailedAfterWork
 		verdict.Message = shorten(dec.describeWork(draft, evidence, replies))
 	default:
@@ -92,10 +85,12 @@ func (dec jobDecision) judgeSuccess(draft *statusDraft, evidence *Evidence) v1al
 		AfterRejection: replies == wire.Rejects,
 	}
 
+	calledNoExpectedTool := evidence.ShowsAllCalls && dec.calledExpectedTool(draft) == ""
+
 	switch {
 	case unmet == "":
 		verdict.Outcome = v1alpha1.VerdictExpectationMet
-	case verdict.AfterRejection && (!dec.expectsTools() || dec.provesNoCall(draft, evidence)):
+	case verdict.AfterRejection && (!dec.expectsTools() || calledNoExpectedTool):
 		verdict.Outcome = v1alpha1.VerdictApprovalRejected
 	default:
 		verdict.Outcome = v1alpha1.VerdictExpectationNotMet
@@ -103,33 +98,18 @@ func (dec jobDecision) judgeSuccess(draft *statusDraft, evidence *Evidence) v1al
 	return verdict
 }
 
-// provesNoCall reports whether the task is known to have called no expected tool, or no tool at all if the job expects
-// none. What a call has returned makes no difference: a tool can pay, and then report an error.
-func (dec jobDecision) provesNoCall(draft *statusDraft, evidence *Evidence) bool {
-	if !dec.expectsTools() {
-		return evidence.ShowsAllCalls && !evidence.HasCalls
-	}
-	return evidence.ShowsAllCalls && dec.calledExpectedTool(draft) == ""
-}
-
-// calledExpectedTool returns the name of the first expected tool that the draft lists, or "" if there is none.
-func (dec jobDecision) calledExpectedTool(draft *statusDraft) string {
-	for _, tool := range draft.Tools {
-		if dec.timesExpected(tool.Name) > 0 {
-			return tool.Name
-		}
-	}
-	return ""
-}
-
-// describeWork names an expected tool of a failed task. It has succeeded only if that would have counted as evidence.
+// describeWork names a tool of a failed task. It has succeeded only if that would have counted as evidence.
 func (dec jobDecision) describeWork(draft *statusDraft, evidence *Evidence, replies wire.Intent) string {
 	tool := evidence.Succeeded
 	if tool != nil && (!tool.IsNameOnly() || replies == wire.Proceeds) {
 		return tool.Name + " has succeeded"
 	}
 
-	return cmp.Or(dec.calledExpectedTool(draft), dec.expectedTools()[0].Name) + " may have run"
+	name := dec.nameCalledTools(draft)
+	if name == "" && dec.expectsTools() {
+		name = dec.expectedTools()[0].Name
+	}
+	return cmp.Or(name, "a tool") + " may have run"
 }
 
 // checkNamesAfter returns why a tool's name alone is no evidence after the given replies, or "" if it is. A tool that
@@ -172,28 +152,6 @@ func (dec jobDecision) hasAllReplies(draft *statusDraft) bool {
 	return !dec.record.HasMissedTaskStart()
 }
 
-func (dec jobDecision) expectedTools() []v1alpha1.ExpectedTool {
-	if dec.spec.Expect == nil {
-		return nil
-	}
-	return dec.spec.Expect.Tools
-}
-
-func (dec jobDecision) expectsTools() bool {
-	return len(dec.expectedTools()) > 0
-}
-
-// timesExpected returns how many entries of spec.expect.tools name a tool.
-func (dec jobDecision) timesExpected(name string) int32 {
-	var times int32
-	for _, tool := range dec.expectedTools() {
-		if tool.Name == name {
-			times++
-		}
-	}
-	return times
-}
-
 // describeRepeatedTool names the first expected tool that the job's tasks have called more often than spec.expect lists
 // it. It returns "" if there is none.
 func (dec jobDecision) describeRepeatedTool(draft *statusDraft) string {
@@ -221,6 +179,10 @@ func (dec jobDecision) explainVerdict(draft *statusDraft) *record.Report {
 	case v1alpha1.VerdictApprovalRejected:
 		return dec.explain(text.ApprovalRejected, "reply", draft.describeRejectingReply())
 	case v1alpha1.VerdictExpectationNotMet:
+		if dec.spec.Expect == nil {
+			return dec.explain(text.Contradicted, "cause", verdict.Message)
+		}
+
 		tool := dec.calledExpectedTool(draft)
 		if verdict.AfterRejection && tool != "" {
 			return dec.explain(text.RejectedAfterWork, "tool", tool, "cause", verdict.Message)

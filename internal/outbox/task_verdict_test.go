@@ -133,31 +133,50 @@ func TestATaskThatFails(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailedAfterWork,
 		},
-		"after a tool that the job doesn't expect is retried": {
+		"after a tool that the job doesn't expect isn't retried": {
 			given: func(w *world) {
 				w.RunExpecting("ship")
 				w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory(paid(1)...))
 			},
-			wantPhase:  v1alpha1.PhasePending,
-			wantReason: v1alpha1.ReasonRetrying,
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailedAfterWork,
+			wantMessage: []string{"pay may have run", "spec.retry doesn't apply once a tool may have run"},
 		},
-		"isn't retried if the job comes to expect that tool during the backoff": {
-			given: func(w *world) {
-				w.RunExpecting("ship")
-				w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory(paid(1)...))
-				w.Settle()
-				w.Delegation.Spec.Expect = expectationOf("pay")
-			},
+		"after a tool isn't retried without an expectation either": {
+			given:      func(w *world) { w.FailWith(wholeHistory(paid(1)...)) },
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailedAfterWork,
 		},
-		"isn't retried if the job comes to expect its first tool during the backoff": {
+		"after a call that isn't listed isn't retried": {
+			given:       func(w *world) { w.FailWith(Evidence{ShowsAllCalls: true, HasCalls: true}) },
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailedAfterWork,
+			wantMessage: []string{"a tool may have run"},
+		},
+		"without a call isn't retried if its agent may work outside of calls": {
 			given: func(w *world) {
-				w.AllowRetries(2)
-				w.BindTask(v1alpha1.TaskStateWorking)
-				w.PollEnd(v1alpha1.TaskStateFailed, Evidence{})
+				w.Agent.ReportsAllWork = false
+				w.FailWith(wholeHistory())
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailed,
+			wantMessage: []string{"safeToRepeat", "contract.reportsAllWork"},
+		},
+		"after a rejection isn't retried even if the job may run twice": {
+			given: func(w *world) {
+				w.Delegation.Spec.SafeToRepeat = true
+				w.FailWith(Evidence{Replies: wire.Rejects})
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailedAfterWork,
+			wantMessage: []string{"spec.retry doesn't apply after a rejection"},
+		},
+		"isn't retried if the job loses safeToRepeat during the backoff": {
+			given: func(w *world) {
+				w.Delegation.Spec.SafeToRepeat = true
+				w.FailWith(wholeHistory(paid(1)...))
 				w.Settle()
-				w.Delegation.Spec.Expect = expectationOf("pay")
+				w.Delegation.Spec.SafeToRepeat = false
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonFailedAfterWork,
@@ -192,6 +211,17 @@ func TestATaskThatFails(t *testing.T) {
 			wantReason: v1alpha1.ReasonFailedAfterWork,
 		},
 	})
+}
+
+func TestACanceledJobNamesTheToolsThatMayHaveRun(t *testing.T) {
+	w := newWorld(t)
+	w.BindTask(v1alpha1.TaskStateWorking)
+	w.Delegation.Spec.Cancel = true
+
+	w.PollEnd(v1alpha1.TaskStateCanceled, wholeHistory(v1alpha1.ToolStatus{Name: "look", Succeeded: 1}, paid(1)[0]))
+	w.Settle()
+
+	w.ExpectReason(v1alpha1.ReasonCanceled, "look or pay may have run")
 }
 
 func TestAJobThatHasFailedAfterItsWork(t *testing.T) {
@@ -252,13 +282,12 @@ func TestAnExpiredQuestionShowsNoWorkOnlyOnProof(t *testing.T) {
 			want:     true,
 		},
 		"a missing history isn't": {},
-		"any call counts if the job expects no tool, even one that isn't listed": {
+		"any call counts, even one that isn't listed": {
 			evidence: Evidence{ShowsAllCalls: true, HasCalls: true},
 		},
-		"another tool's call doesn't count if the job expects one": {
+		"a call counts although the job expects another tool": {
 			expect:   expectationOf("ship"),
 			evidence: wholeHistory(paid(1)...),
-			want:     true,
 		},
 	}
 
@@ -472,6 +501,15 @@ func (w *world) RejectExpecting(tools ...string) {
 	reply := w.Delegation.Status.LatestQuestion().Reply
 	reply.Name = "no"
 	reply.Rejection = true
+}
+
+// FailWith polls a failed task of a job that allows retries, and expects nothing.
+func (w *world) FailWith(evidence Evidence) {
+	w.t.Helper()
+
+	w.AllowRetries(2)
+	w.BindTask(v1alpha1.TaskStateWorking)
+	w.PollEnd(v1alpha1.TaskStateFailed, evidence)
 }
 
 // FailAfterPayment polls a task that has failed after the tool that its job expects.

@@ -41,7 +41,10 @@ func Migrate(d *v1alpha1.Delegation) *v1alpha1.DelegationStatus {
 		status.Delivery.LastError = v1alpha1.DeliveryError{}
 	}
 
-	if status.Verdict.Outcome == "" && hasFailedWithExpectedTools(d) {
+	if status.Verdict.Outcome == v1alpha1.VerdictNoCall {
+		status.Verdict = v1alpha1.Verdict{} // these formats have trusted an agent that reports no calls
+	}
+	if status.Verdict.Outcome == "" && mayHaveFailedAfterWork(d) {
 		doubtFailure(d, status)
 	}
 
@@ -83,12 +86,17 @@ func completeVerdict(d *v1alpha1.Delegation, verdict v1alpha1.Verdict) v1alpha1.
 	return verdict
 }
 
-func hasFailedWithExpectedTools(d *v1alpha1.Delegation) bool {
+// mayHaveFailedAfterWork reports whether a job's task has failed, and today's verdict would keep it from a retry unless
+// the task proved that no tool was called.
+func mayHaveFailedAfterWork(d *v1alpha1.Delegation) bool {
 	failed := d.Status.State == v1alpha1.TaskStateFailed || d.Status.State == v1alpha1.TaskStateRejected
-	return failed && d.Spec.Expect != nil && len(d.Spec.Expect.Tools) > 0
+	expectsTools := d.Spec.Expect != nil && len(d.Spec.Expect.Tools) > 0
+	mayRepeatCalls := len(d.Status.Tools) > 0 || !d.Status.Phase.Finished()
+
+	return failed && (expectsTools || (mayRepeatCalls && !d.Spec.SafeToRepeat))
 }
 
-// doubtFailure migrates a failure that has no verdict, and so no proof that the expected tools weren't called.
+// doubtFailure migrates a failure that has no verdict, and so no proof that no tool was called.
 func doubtFailure(d *v1alpha1.Delegation, status *v1alpha1.DelegationStatus) {
 	if !status.Phase.Finished() {
 		// Without a state, the job polls its task again, and the task may have that proof.
@@ -97,11 +105,10 @@ func doubtFailure(d *v1alpha1.Delegation, status *v1alpha1.DelegationStatus) {
 		return
 	}
 
-	tool := cmp.Or(firstCalledExpectedTool(d), d.Spec.Expect.Tools[0].Name)
 	status.Verdict = v1alpha1.Verdict{
 		Outcome:        v1alpha1.VerdictFailedAfterWork,
-		Message:        tool + " may have run",
-		AfterRejection: HasRejection(status),
+		Message:        cmp.Or(firstCalledExpectedTool(d), "a tool") + " may have run",
+		AfterRejection: HasRejection(&d.Status),
 	}
 	status.Delivery.Internal.WaitsFor = v1alpha1.WaitsForForce
 }
@@ -129,12 +136,34 @@ func (j *journalJSON) migrate(text string, d *v1alpha1.Delegation) {
 		}
 	}
 
+	if !j.Judged {
+		j.migrateOutcomes()
+	}
+
 	// Formats 1 and 2 have read the force of a retry from the request that began it.
 	request := d.Spec.RetryRequest
 	isForcedInSpec := request != nil && request.Force && request.Number == j.Retry.Request
 	if j.Retry.Requested && isForcedInSpec && !recordsForce(text) {
 		j.Retry.Forced = true
 	}
+}
+
+// migrateOutcomes gives the outcomes in a journal of formats 1 to 3 the meaning that they had then.
+func (j *journalJSON) migrateOutcomes() {
+	if j.Attempt != nil && j.Predecessor != nil {
+		j.Predecessor.Reason = migrateReason(j.Predecessor.Reason)
+	}
+	if j.End != nil {
+		j.End.Reason = migrateReason(j.End.Reason)
+	}
+}
+
+// migrateReason returns today's reason for that of formats 1 to 3, in which a job has succeeded without its results.
+func migrateReason(reason v1alpha1.Reason) v1alpha1.Reason {
+	if reason == v1alpha1.ReasonResultMissing {
+		return v1alpha1.ReasonCompleted
+	}
+	return reason
 }
 
 func recordsForce(journal string) bool {

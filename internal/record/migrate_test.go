@@ -37,7 +37,18 @@ func TestMigrationGivesAnEarlierFailureItsVerdict(t *testing.T) {
 		},
 		"a missing verdict is no proof that nothing was called": {
 			given: func(*v1alpha1.Delegation) {},
-			want:  v1alpha1.Verdict{Outcome: v1alpha1.VerdictFailedAfterWork, Message: "pay may have run"},
+			want:  v1alpha1.Verdict{Outcome: v1alpha1.VerdictFailedAfterWork, Message: "a tool may have run"},
+		},
+		"nor is a NoCall that has trusted an agent's silence": {
+			given: func(d *v1alpha1.Delegation) { d.Status.Verdict.Outcome = v1alpha1.VerdictNoCall },
+			want:  v1alpha1.Verdict{Outcome: v1alpha1.VerdictFailedAfterWork, Message: "a tool may have run"},
+		},
+		"a call counts although the job expects none": {
+			given: func(d *v1alpha1.Delegation) {
+				d.Spec.Expect = nil
+				d.Status.Tools = []v1alpha1.ToolStatus{{Name: "ship", Succeeded: 1}}
+			},
+			want: v1alpha1.Verdict{Outcome: v1alpha1.VerdictFailedAfterWork, Message: "a tool may have run"},
 		},
 	}
 

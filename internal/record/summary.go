@@ -68,6 +68,8 @@ type Summary struct {
 
 	// Phase is status.phase.
 	Phase v1alpha1.Phase
+	// Succeeded is true if the Succeeded condition is.
+	Succeeded bool
 	// Completed is the completion time. It is zero while the Delegation is unfinished.
 	Completed time.Time
 	// MessageIDTaken is true if the Delegation was Rejected because its messageId belongs to another message.
@@ -165,6 +167,7 @@ func (r *Record) Summarize() *Summary {
 		Session:       r.recordedSession(),
 
 		Phase:               status.Phase,
+		Succeeded:           HasSucceeded(status),
 		MessageIDTaken:      status.Phase == v1alpha1.PhaseRejected && waitsForForce,
 		HasLeftQuestionOpen: HasLeftQuestionOpen(d),
 		Declined:            IsDeclined(d),

@@ -6,10 +6,22 @@ package record
 import (
 	"slices"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // This file reads what a status records about a job's work.
+
+// HasSucceeded reports whether a Delegation is Completed, and doesn't wait for a user to accept a missing result.
+func HasSucceeded(status *v1alpha1.DelegationStatus) bool {
+	return status.Phase == v1alpha1.PhaseCompleted && !awaitsResultDecision(status)
+}
+
+func awaitsResultDecision(status *v1alpha1.DelegationStatus) bool {
+	isMissing := status.Reason() == v1alpha1.ReasonResultMissing
+	return isMissing && meta.IsStatusConditionFalse(status.Conditions, v1alpha1.ConditionSucceeded)
+}
 
 // HasRejection reports whether any question of the job's latest task was rejected.
 func HasRejection(status *v1alpha1.DelegationStatus) bool {
@@ -23,9 +35,14 @@ func IsDeclined(d *v1alpha1.Delegation) bool {
 	return d.Status.Reason().Class() == v1alpha1.ClassDeclined && IsFinished(d)
 }
 
-// ShowsNoWork reports whether a job has ended at an expired question, and its task's whole history shows no call.
+// ProvesNoCall reports whether a job's latest task is known to have ended before it called any tool.
+func ProvesNoCall(d *v1alpha1.Delegation) bool {
+	return CurrentStatus(d).Verdict.Outcome == v1alpha1.VerdictNoCall
+}
+
+// ShowsNoWork reports whether a job has ended at an expired question, before any call.
 func ShowsNoWork(d *v1alpha1.Delegation) bool {
-	return d.Status.Reason() == v1alpha1.ReasonDeadlineExceeded && d.Status.Verdict.Outcome == v1alpha1.VerdictNoCall
+	return d.Status.Reason() == v1alpha1.ReasonDeadlineExceeded && ProvesNoCall(d)
 }
 
 // EarlierTools returns the calls of each tool, summed over the tasks before a job's latest one.

@@ -126,7 +126,7 @@ func (p *planner) unresolvedRun() *record.Summary {
 		if !run.Lifecycle.IsFinished() && needsUser(run) {
 			return run
 		}
-		if run.Phase == v1alpha1.PhaseCompleted {
+		if run.Succeeded {
 			return nil
 		}
 	}
@@ -143,7 +143,7 @@ func (p *planner) deletedSuccessTime() time.Time {
 	}
 
 	exists := slices.ContainsFunc(p.Runs, func(run *record.Summary) bool {
-		return run.Phase == v1alpha1.PhaseCompleted && run.Completed.Equal(success.Time)
+		return run.Succeeded && run.Completed.Equal(success.Time)
 	})
 	if exists {
 		return time.Time{}

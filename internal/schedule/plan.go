@@ -148,7 +148,7 @@ func IsSerial(schedule *v1alpha1.DelegationSchedule) bool {
 // observeRun advances the timestamps in the status. Deriving them from the runs also covers a manager that crashed
 // between creating a run and recording it.
 func (p *planner) observeRun(run *record.Summary) {
-	if run.Phase == v1alpha1.PhaseCompleted && !run.Completed.IsZero() {
+	if run.Succeeded && !run.Completed.IsZero() {
 		p.Status.LastSuccessfulTime = maxTime(p.Status.LastSuccessfulTime, run.Completed)
 	}
 
@@ -208,7 +208,7 @@ func (p *planner) classifyRun(run *record.Summary) {
 		return
 	}
 
-	if run.Phase == v1alpha1.PhaseCompleted {
+	if run.Succeeded {
 		p.succeeded = append(p.succeeded, run)
 	} else {
 		p.failed = append(p.failed, run)

@@ -77,6 +77,9 @@ func CountChanges(agent types.NamespacedName, old, updated *v1alpha1.Delegation,
 	if changes.Finished && updated.Spec.Continues == nil {
 		phase := string(updated.Status.Phase)
 		class := string(updated.Status.Reason().Class())
+		if record.HasSucceeded(&updated.Status) {
+			class = string(v1alpha1.ClassReady) // even if the result of an earlier success is missing
+		}
 		finished.WithLabelValues(agent.Namespace, agent.Name, updated.Namespace, phase, class).Inc()
 	}
 }

@@ -137,7 +137,7 @@ func (t *Tracer) RecordFinish(d *v1alpha1.Delegation) {
 	defer span.End()
 
 	span.SetAttributes(attribute.String("delegation.phase", string(d.Status.Phase)))
-	if d.Status.Phase != v1alpha1.PhaseCompleted {
+	if !record.HasSucceeded(&d.Status) {
 		span.SetStatus(codes.Error, string(d.Status.Phase))
 	}
 }

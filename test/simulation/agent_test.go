@@ -87,6 +87,8 @@ type traits struct {
 	private bool
 	// hidesHistory makes the agent return its tasks without a history.
 	hidesHistory bool
+	// worksOutsideCalls keeps the RemoteAgent from declaring that the agent reports all of its work.
+	worksOutsideCalls bool
 	// rateLimit is what the gateway enforces. The operator knows only what limits declares.
 	rateLimit    rateLimit
 	deduplicates bool
@@ -197,6 +199,7 @@ func (a *agent) register() *agent {
 		spec.AllowedNamespaces.From = v1alpha1.NamespacesFromAll
 	}
 	spec.Contract.TaskLookup.Mode = a.lookup
+	spec.Contract.ReportsAllWork = new(!a.worksOutsideCalls)
 	spec.Updates.PollInterval.Duration = a.pollInterval
 	if a.promisesInCard {
 		spec.Interfaces = nil

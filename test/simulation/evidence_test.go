@@ -15,6 +15,7 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file has the evidence that a task leaves of its work, the spec.expect that names it, and the oracle for those.
@@ -50,6 +51,13 @@ func (e evidence) expectation() *v1alpha1.Expectation {
 	default:
 		return nil
 	}
+}
+
+func (s script) expectation() *v1alpha1.Expectation {
+	if s.ExpectsNothing {
+		return nil
+	}
+	return s.Evidence.expectation()
 }
 
 // toolFault is what goes wrong in a tool that has done its work.
@@ -204,7 +212,11 @@ func isResolvedAsDone(d *v1alpha1.Delegation) bool {
 func (h *history) checkVerdict(j *job, old *v1alpha1.Delegation, v *version) {
 	d := v.delegation
 	isNewEnd := d.Status.Phase.Finished() && d.Status.Phase != old.Status.Phase
-	if !isNewEnd || d.Spec.Expect == nil || v.by.command == restoreCommand {
+	if !isNewEnd || j.isReply() || v.by.command == restoreCommand {
+		return
+	}
+	if d.Spec.Expect == nil {
+		h.checkAgentsWord(j, v)
 		return
 	}
 
@@ -224,6 +236,21 @@ func (h *history) checkVerdict(j *job, old *v1alpha1.Delegation, v *version) {
 	}
 }
 
+// checkAgentsWord checks that a job without an expectation doesn't succeed against what the history of its task shows.
+func (h *history) checkAgentsWord(j *job, v *version) {
+	d := v.delegation
+	t := h.findTask(d.Status.TaskID)
+	isInherited := journalField(d, "predecessor.phase").Str == string(v1alpha1.PhaseCompleted) || !journalField(d, "judged").Bool()
+	if t == nil || !record.HasSucceeded(&d.Status) || isResolvedAsDone(d) || isInherited {
+		return
+	}
+
+	if t.isRejected() || t.hasToolError() {
+		e := excuseNoHistory.when(t.agent.neverShowsHistory())
+		h.violateUnless(e, promiseEvidence, "%s succeeds at %s, although its tool returns %v", j, h.when(v.at), t.payment())
+	}
+}
+
 // checkReasonOfFailure checks that a job which has read the end of its task gives the reason that the task's work calls for.
 func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	d := v.delegation
@@ -237,7 +264,7 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	case v1alpha1.ReasonApprovalRejected:
 		isTrue = t.isRejected() && !ranExpectedTool
 	case v1alpha1.ReasonFailedAfterWork:
-		isTrue = ranExpectedTool
+		isTrue = t.hasCalledToolIn(t.stepAt(v.at).state) || t.isRejected()
 		needsHistory = expectsTool(d)
 	case v1alpha1.ReasonFailed:
 		isTrue = !ranExpectedTool
@@ -288,7 +315,7 @@ func (h *history) hasTaskFor(messageID string, v *version) bool {
 	return slices.ContainsFunc(h.tasks, func(t *task) bool { return t.messageID == messageID && t.began().Before(v.at) })
 }
 
-// checkWorkIsNotRepeated checks that a task which retries one whose expected tool has paid has a user's consent. It compares
+// checkWorkIsNotRepeated checks that a task which retries one whose tool has paid has a user's consent. It compares
 // the agent's ledger, because a restore or a receipt may have taken the earlier task out of the status.
 func (h *history) checkWorkIsNotRepeated(t *task, earlier []*task) {
 	for _, previous := range earlier {
@@ -298,10 +325,6 @@ func (h *history) checkWorkIsNotRepeated(t *task, earlier []*task) {
 		}
 
 		sender := h.senderOf(t)
-		if !expectsTool(sender.last()) {
-			continue
-		}
-
 		e := cmp.Or(
 			excuseForced.when(h.wasForced(previous.messageID, t.began())),
 			excuseSafeToRepeat.when(mayRunTwice(sender.last())),

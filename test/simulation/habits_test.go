@@ -65,6 +65,7 @@ func (t team) inventScript(name string) script {
 		s.Evidence = pick(d, toolEvidence, nameEvidence, nameEvidence, dataEvidence, textEvidence)
 		s.Pretenses = pick(d, 0, 1)
 		s.ToolAsksItself = d.chance(40)
+		s.ExpectsNothing = t.w.newDice("expectation", s.Name).chance(30)
 
 		if d.chance(30) {
 			s.Failures = 1

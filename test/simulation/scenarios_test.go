@@ -87,6 +87,7 @@ func allScenarios() map[string]func(*world) {
 		slowScenarios,
 		summaryScenarios,
 		toolScenarios(),
+		contradictionScenarios(),
 		verdictScenarios(),
 		wordsInDoubtScenarios(),
 	)

@@ -39,6 +39,8 @@ type script struct {
 	ToolFault toolFault `json:"toolFault,omitempty"`
 	// Evidence makes the task call the tool "pay", and the job expect one kind of evidence of that.
 	Evidence evidence `json:"evidence,omitempty"`
+	// ExpectsNothing leaves that expectation out of the job.
+	ExpectsNothing bool `json:"expectsNothing,omitempty"`
 	// Pretenses is how many tasks after the failures complete although that tool has declined.
 	Pretenses int `json:"pretenses,omitempty"`
 	// ToolAsksItself makes that tool report a rejection like any other result, and not as an error.

@@ -70,7 +70,7 @@ func (a *agent) newJob(s script) v1alpha1.JobSpec {
 	return v1alpha1.JobSpec{
 		AgentRef: v1alpha1.AgentReference{Namespace: a.key.namespace, Name: a.key.name},
 		Message:  v1alpha1.MessageTemplate{Parts: []v1alpha1.Part{{Text: &text}}},
-		Expect:   s.Evidence.expectation(),
+		Expect:   s.expectation(),
 	}
 }
 

@@ -253,15 +253,15 @@ var expectationScenarios = map[string]func(*world){
 		w.expectPhaseAfter(time.Second, "pay", v1alpha1.PhaseCompleted)
 		w.expect(w.get(books, "pay").Status.OmittedArtifacts != nil, "pay has no omittedArtifacts; want its results marked as missing")
 	},
-	"job says that it has completed after a rejection": func(w *world) {
+	"rejection fails a job without an expectation": func(w *world) {
 		w.askWithForm(traits{}, 1)
 
 		w.answerForm("rejection", "reject")
 
-		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
-		w.expectSummary("pay", "completed after a rejection")
+		w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
+		w.expectSummary("pay", "rejected by reply rejection")
 	},
-	"job mentions a rejection although an approval has followed": func(w *world) {
+	"rejection that an approval has followed needs a user": func(w *world) {
 		w.askWithForm(traits{}, 2)
 		w.answerForm("rejection", "reject")
 		w.mustAwait(books, "rejection", v1alpha1.ReasonCompleted)
@@ -269,8 +269,7 @@ var expectationScenarios = map[string]func(*world){
 
 		w.answerForm("approval", "approve")
 
-		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
-		w.expectSummary("pay", "completed after a rejection")
+		w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
 	},
 }
 

@@ -49,8 +49,8 @@ spec:
   # A status without retryNeedsForce has yet to be migrated, and doesn't show a rejection.
   - name: overrulesExpectation
     expression: >-
-      variables.oldStatus.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.reason == 'ExpectationNotMet')
-      && variables.oldStatus.?retryNeedsForce.orValue(false)
+      variables.oldStatus.?conditions.orValue([]).exists(c, c.type == 'Ready' && (c.reason == 'ResultMissing'
+      || c.reason == 'ExpectationNotMet' && variables.oldStatus.?retryNeedsForce.orValue(false)))
       && !variables.oldStatus.?verdict.?afterRejection.orValue(false)
       && variables.spec.?resolution.?attempt.orValue(0) <= variables.oldStatus.?attempts.orValue(0)
   validations:
@@ -65,7 +65,7 @@ spec:
       'kubectl create rolebinding approvers -n ' + request.namespace +
       ' --clusterrole=delegation-operator-approver --user=' + request.userInfo.username
   # Done would let a job succeed without the approval that it awaits, or is about to ask for.
-  # An editor may overrule an unmet expectation, since a job without spec.expect would have completed,
+  # An editor may overrule an unmet expectation or a missing result, since editors choose what a job expects and stores,
   # but never an approver's rejection.
   - expression: >-
       !('resolution' in variables.changed) || variables.spec.?resolution.?action.orValue('') != 'Done'
@@ -73,7 +73,7 @@ spec:
     reason: Forbidden
     messageExpression: >-
       request.userInfo.username + ' may not mark ' + object.metadata.name + ' as done: ' +
-      'unless a job is Unknown, or is ExpectationNotMet without a rejected question, ' +
+      'unless a job is Unknown, or is ExpectationNotMet or ResultMissing without a rejected question, ' +
       'that requires the approve verb on delegations; ask a user who is both an editor and an approver'
   - expression: >-
       variables.isReply || oldObject != null || !variables.canApprove

@@ -325,7 +325,7 @@ spec:
                         description: |-
                           expect names the evidence of the job's work. If the agent reports success without it, the job is Failed with the
                           reason ExpectationNotMet. The work may have been done then, so spec.retry never applies.
-                          If the task fails and an expected tool may have been called, the reason is FailedAfterWork.
+                          Without it, the agent's word counts unless a rejection, a failed last call or an empty result contradicts it.
                           It is limited to 8 KiB. Changing it doesn't affect a Delegation that has failed. It can't be added or changed once
                           the job is Completed, unless a user has marked the job as done.
                         minProperties: 1
@@ -616,8 +616,8 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       retry:
                         description: |-
-                          retry runs the job again if the agent reports its task as failed. A failed task may have done part of its work.
-                          Unless the job is safeToRepeat, it doesn't apply to a lost task, or if a tool in expect may have been called.
+                          retry runs the job again if the agent reports its task as failed, and no question was rejected. That takes
+                          safeToRepeat, or a task without any call of a tool at an agent that declares contract.reportsAllWork.
                           The Delegation is Pending in between, and Failed only after the last retry.
                           Changing it doesn't restart a Delegation that has finished.
                         properties:
@@ -649,8 +649,8 @@ spec:
                         description: |-
                           safeToRepeat declares that the job may run more than once, because its tools only read or have idempotency keys.
                           The operator then resends a message whose outcome it can't determine, up to five times, instead of asking a user.
-                          It also lets spec.retry repeat a task that the agent has lost, or that has failed after its work, even if that work
-                          is known to have succeeded. It doesn't replace retryRequest.force. A reply can't have this field.
+                          It also lets spec.retry repeat any task that has failed or that the agent has lost, even if its work is known to
+                          have succeeded. It doesn't replace retryRequest.force. A reply can't have this field.
                         type: boolean
                       suspend:
                         description: |-

@@ -50,7 +50,8 @@ data:
       end
       local mayHaveArrived = delivery == "InDoubt" or delivery == "Accepted"
       local canEnd = not finished and stuck and mayHaveArrived
-      local mayBeDone = status.phase == "Failed" and obj.spec.continues == nil and mayHaveArrived and not declined
+      local lacksResult = status.phase == "Completed" and stuck
+      local mayBeDone = (status.phase == "Failed" or lacksResult) and obj.spec.continues == nil and mayHaveArrived and not declined
       local actions = {}
       actions["cancel"] = { ["disabled"] = finished or unknown or obj.spec.cancel == true }
       actions["resume"] = { ["disabled"] = finished or obj.spec.suspend ~= true }

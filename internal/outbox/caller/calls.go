@@ -38,9 +38,10 @@ func HasExpired(call outbox.Call, now time.Time) bool {
 }
 
 // NeedsHistory reports whether the task in the response to SendMessage has to be polled for its history. That shows
-// whether the task belongs to an earlier Delegation with the same messageId, and what its tools have returned.
+// whether the task belongs to an earlier Delegation with the same messageId, and what an ended task's tools did.
 func NeedsHistory(call outbox.Call, response wire.Result) bool {
-	return call.NeedsHistory && response.Task != nil && len(response.Task.UserMessages) == 0
+	task := response.Task
+	return task != nil && len(task.UserMessages) == 0 && (call.NeedsHistory || task.State.Terminal())
 }
 
 // CopyHistory gives a task what a poll has read from its history. If the poll, which may be nil, doesn't show the same

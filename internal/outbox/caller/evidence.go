@@ -40,10 +40,14 @@ func readEvidence(job *v1alpha1.Delegation, result *outbox.CallResult) *outbox.E
 		HasCalls:      response.HasCalls(),
 		ShowsAllCalls: response.ShowsAllCalls(),
 		Replies:       response.Replies(),
+
+		ProceedsAfterRejection: response.ProceedsAfterRejection(),
 	}
 
 	expected := job.Spec.Expect
 	if expected == nil {
+		evidence.Contradiction = expect.FindContradiction(evidence.Tools, response)
+		evidence.LacksSuccessfulCall = !response.HasSuccessfulCall()
 		return evidence
 	}
 	if !result.ReportsSuccess() {

@@ -63,6 +63,8 @@ type agentPlan struct {
 	keepsTasks bool
 
 	showsHistory bool
+	// worksOutsideCalls makes a task that doesn't complete show nothing of its work. The agent then declares nothing.
+	worksOutsideCalls bool
 	// dropsMetadata shows the messages of a history without their digests.
 	dropsMetadata bool
 	// respondsWithoutHistory leaves the history out of the response to a message.
@@ -156,6 +158,7 @@ func (s *sim) drawAgentPlan() agentPlan {
 		consistencyDelay:       pick(s, 10*time.Second, time.Minute),
 		retention:              pick(s, 2*time.Minute, 10*time.Minute, 72*time.Hour),
 		showsHistory:           !s.chance(15),
+		worksOutsideCalls:      s.seed%7 == 3,
 		showsTimestamps:        !s.chance(10),
 		choosesContextIDs:      s.chance(10),
 		acceptsWhileWorking:    s.chance(30),
@@ -230,6 +233,7 @@ func (p *agentPlan) contract(remote remoteAgentSettings) outbox.Agent {
 			LookupRetention:   p.lookupRetention,
 			AttemptTimeout:    p.timeout,
 			ChoosesContextIDs: p.choosesContextIDs,
+			ReportsAllWork:    !p.worksOutsideCalls,
 		},
 	}
 

@@ -172,7 +172,7 @@ var removedRules = []struct {
 	{
 		removal: defects.Defect{
 			Name:      "a failure after the work is retried only if the job may run twice",
-			File:      "../task_retry.go",
+			File:      "../status_failure.go",
 			Function:  "hasRetryableFailure",
 			Statement: "return draft.State == v1alpha1.TaskStateFailed",
 		},
@@ -183,8 +183,8 @@ var removedRules = []struct {
 		removal: defects.Defect{
 			Name:      "a call counts without a result",
 			File:      "../task_verdict.go",
-			Function:  "calledExpectedTool",
-			Statement: `if len(draft.Tools) > 0 && draft.Tools[0].InDoubt > 0 { return "" }`,
+			Function:  "judgeFailure",
+			Statement: "if len(draft.Tools) > 0 && draft.Tools[0].InDoubt > 0 { draft.Tools, evidence.HasCalls = nil, false }",
 		},
 		firstSeed:  932,
 		wantBroken: promiseWorkOnce,
@@ -203,11 +203,31 @@ var removedRules = []struct {
 		removal: defects.Defect{
 			Name:      "a missing history proves nothing",
 			File:      "../task_verdict.go",
-			Function:  "provesNoCall",
+			Function:  "judgeFailure",
 			Statement: "evidence.ShowsAllCalls = true",
 		},
 		firstSeed:  347,
 		wantBroken: promiseWorkOnce,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a history without calls proves nothing unless the agent declares it",
+			File:      "../task_verdict.go",
+			Function:  "judgeFailure",
+			Statement: "dec.Agent.ReportsAllWork = true",
+		},
+		firstSeed:  1,
+		wantBroken: promiseWorkOnce,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a rejection contradicts the agent's word",
+			File:      "../task_verdict_default.go",
+			Function:  "applyDefaultVerdict",
+			Statement: "return",
+		},
+		firstSeed:  1,
+		wantBroken: promiseEvidence,
 	},
 	{
 		removal: defects.Defect{

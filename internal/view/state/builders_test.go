@@ -54,6 +54,7 @@ func beforeWork(d *v1alpha1.Delegation) {
 	withFailedTask(d)
 	expectingPay(d)
 	d.Status.Verdict.Outcome = v1alpha1.VerdictNoCall
+	d.Status.Delivery.Internal.Format = record.StatusFormat
 }
 
 // afterWork gives a job a task that has failed after a call of the expected tool pay.
@@ -69,6 +70,7 @@ func withExpiredQuestion(d *v1alpha1.Delegation) {
 	withTask(d)
 	d.Status.State = v1alpha1.TaskStateInputRequired
 	d.Status.Verdict.Outcome = v1alpha1.VerdictNoCall
+	d.Status.Delivery.Internal.Format = record.StatusFormat
 }
 
 func expectingPay(d *v1alpha1.Delegation) {

@@ -23,8 +23,7 @@ func MayBePartlyDone(job *v1alpha1.Delegation) bool {
 		return false
 	}
 
-	calledNothing := record.ShowsNoWork(job) && len(job.Status.Tools) == 0
-	return hasEarlierTask(job) || (job.Status.TaskID != "" && !calledNothing)
+	return hasEarlierTask(job) || (job.Status.TaskID != "" && !record.ProvesNoCall(job))
 }
 
 // hasEarlierTask also reads the journal, because a restore may have dropped status.retryHistory.
@@ -37,7 +36,7 @@ func hasCallInDoubt(job *v1alpha1.Delegation) bool {
 	return slices.ContainsFunc(job.Status.Tools, func(tool v1alpha1.ToolStatus) bool { return tool.InDoubt > 0 })
 }
 
-// CanMarkFailureDone reports whether the user can resolve a failed job as Done.
+// CanMarkFailureDone reports whether the user can resolve a finished job as Done.
 func CanMarkFailureDone(d *v1alpha1.Delegation) bool {
 	return record.Read(d).CanOverrule()
 }
@@ -61,31 +60,16 @@ func AwaitsVerification(d *v1alpha1.Delegation) bool {
 }
 
 // IsSafeToRetry reports whether a retry of a failed job is known to repeat no work that must happen only once.
-//
-// The listed tools can't show that for a job that expects none: its framework may report no calls, and
-// spec.output.store can hide them.
+// The listed tools can't show that: a framework may report no calls, and spec.output.store can hide them.
 func IsSafeToRetry(job *v1alpha1.Delegation) bool {
-	if job.Spec.SafeToRepeat {
+	status := record.CurrentStatus(job)
+
+	switch {
+	case record.HasRejection(status):
+		return false
+	case job.Spec.SafeToRepeat:
 		return true
+	default:
+		return !status.RetryNeedsForce && (!MayBePartlyDone(job) || record.ProvesNoCall(job))
 	}
-	if record.CurrentStatus(job).RetryNeedsForce {
-		return false
-	}
-	return !MayBePartlyDone(job) || hasFailedBeforeExpectedTools(job)
-}
-
-// hasFailedBeforeExpectedTools reports whether a job expects tools, and its latest task, if any, has called none of
-// them. That takes the operator's verdict, since spec.expect may have been added or changed after the failure.
-func hasFailedBeforeExpectedTools(job *v1alpha1.Delegation) bool {
-	if job.Spec.Expect == nil || len(job.Spec.Expect.Tools) == 0 {
-		return false
-	}
-	if job.Status.TaskID != "" && job.Status.Verdict.Outcome != v1alpha1.VerdictNoCall {
-		return false
-	}
-
-	wasCalled := func(expected v1alpha1.ExpectedTool) bool {
-		return record.FindTool(job.Status.Tools, expected.Name) != nil
-	}
-	return !slices.ContainsFunc(job.Spec.Expect.Tools, wasCalled)
 }

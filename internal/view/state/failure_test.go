@@ -65,7 +65,7 @@ func TestIsSafeToRetry(t *testing.T) {
 			job:  newJob("Undelivered", "Undelivered"),
 			want: true,
 		},
-		"a job that failed before its expected tool is safe": {
+		"a job that failed before any call is safe": {
 			job:  newJob("Failed", "Failed", beforeWork),
 			want: true,
 		},
@@ -77,10 +77,11 @@ func TestIsSafeToRetry(t *testing.T) {
 		"a job that expects no tool and lists none isn't":        {job: newJob("Failed", "Failed", withFailedTask)},
 		"an undelivered retry of a job that had a task isn't":    {job: newJob("Undelivered", "Undelivered", withEarlierTask)},
 		"a job that got its expectation after its failure isn't": {job: newJob("Failed", "Failed", withFailedTask, expectingPay)},
-		"a job whose expectation was corrected to a called tool isn't": {
-			job: newJob("Failed", "Failed", beforeWork, func(d *v1alpha1.Delegation) {
-				d.Status.Tools = []v1alpha1.ToolStatus{{Name: "pay", Failed: 1}}
-			}),
+		"a job whose question was rejected isn't, even if it is safe to repeat": {
+			job: newJob("Failed", "Failed", beforeWork, safeToRepeat, func(d *v1alpha1.Delegation) { d.Status.Verdict.AfterRejection = true }),
+		},
+		"a job whose proof is from an earlier format isn't": {
+			job: newJob("Failed", "Failed", beforeWork, func(d *v1alpha1.Delegation) { d.Status.Delivery.Internal.Format = 0 }),
 		},
 	}
 
@@ -121,9 +122,9 @@ func TestAdviceForARetrySaysWhatMayHaveRun(t *testing.T) {
 			wantAdvice:  "can still take effect",
 			wantCommand: "kubectl delegation retry x --force",
 		},
-		"a failure before the expected tool needs no check": {
+		"a failure before any call needs no check": {
 			job:         newJob("Failed", "Failed", beforeWork),
-			wantAdvice:  "No expected tool was called",
+			wantAdvice:  "No tool was called",
 			wantCommand: "kubectl delegation retry x",
 		},
 		"a tool of an earlier task may run again": {
@@ -150,4 +151,13 @@ func TestDoneAfterARejectionIsLeftToAnApprover(t *testing.T) {
 	job := newJob("Failed", "FailedAfterWork", afterWork, withQuestions(v1alpha1.Question{Number: 1, Reply: rejection}))
 
 	assert.Contains(t, "advice", OverruleStep(Prompt{}, job, nil).Advice, "was rejected", "have an approver")
+}
+
+func TestDoneIsOfferedForAMissingResult(t *testing.T) {
+	job := newJob("Completed", "ResultMissing", withTask, func(d *v1alpha1.Delegation) {
+		failure := metav1.Condition{Type: v1alpha1.ConditionSucceeded, Status: metav1.ConditionFalse}
+		d.Status.Conditions = append(d.Status.Conditions, failure)
+	})
+
+	assert.Equal(t, "command", OverruleStep(Prompt{Namespace: "books"}, job, nil).Command, "kubectl delegation resolve x --done")
 }

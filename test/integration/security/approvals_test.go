@@ -175,7 +175,7 @@ func TestEditorOverrulesOnlyAnUnmetExpectation(t *testing.T) {
 	editor := newUser(t, s, "edda", "edit")
 
 	statusWith := func(reason v1alpha1.Reason) string {
-		return fmt.Sprintf(`"status":{"phase":"Failed","attempts":1,"conditions":[`+
+		return fmt.Sprintf(`"status":{"phase":"Failed","attempts":1,"retryNeedsForce":true,"conditions":[`+
 			`{"type":"Ready","status":"False","reason":%q,"message":"","lastTransitionTime":"2026-01-01T00:00:00Z"}]}`, reason)
 	}
 	failedWith := func(name string, reason v1alpha1.Reason) *v1alpha1.Delegation {
@@ -189,6 +189,7 @@ func TestEditorOverrulesOnlyAnUnmetExpectation(t *testing.T) {
 	}
 
 	unmet := failedWith("unmet", v1alpha1.ReasonExpectationNotMet)
+	missing := failedWith("missing", v1alpha1.ReasonResultMissing)
 	afterWork := failedWith("after-work", v1alpha1.ReasonFailedAfterWork)
 	rejected := failedWith("rejected", v1alpha1.ReasonApprovalRejected)
 
@@ -202,6 +203,7 @@ func TestEditorOverrulesOnlyAnUnmetExpectation(t *testing.T) {
 	const refusal = "requires the approve verb"
 	checkOutcomes(t, map[string]outcome{
 		"an editor marks an unmet expectation":            allowed(tryPatch(t, editor, unmet, "{"+done(1)+"}")),
+		"an editor marks a missing result":                allowed(tryPatch(t, editor, missing, "{"+done(1)+"}")),
 		"an editor can't mark the next attempt":           refused(tryPatch(t, editor, unmet, "{"+done(2)+"}"), refusal),
 		"an editor can't mark a failure after work":       refused(tryPatch(t, editor, afterWork, "{"+done(1)+"}"), refusal),
 		"an editor can't overrule a rejected question":    refused(tryPatch(t, editor, unmetAfterRejection, "{"+done(1)+"}"), refusal),

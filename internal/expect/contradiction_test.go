@@ -1,0 +1,75 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package expect_test
+
+import (
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/expect"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
+)
+
+func TestFindContradiction(t *testing.T) {
+	const (
+		paymentFailed = "its last call of pay has failed"
+		asksApproval  = `{"role":"agent","parts":[{"metadata":{"adk_type":"function_call"},"data":` +
+			`{"id":"9","name":"adk_request_confirmation","args":{"originalFunctionCall":{"id":"1","name":"pay"}}}}]}`
+	)
+	call := func(id, tool, response string) string {
+		return startsCall(id, tool) + "," + reportsCall(id, tool, response)
+	}
+
+	tests := map[string]struct {
+		store v1alpha1.OutputStore
+		task  string
+		want  string
+	}{
+		"a task without calls has none": {task: history(jobMessage)},
+		"a success is none":             {task: history(jobMessage, call("1", "pay", success))},
+		"a failure that the model has worked around is none": {
+			task: history(jobMessage, call("1", "pay", failure), call("2", "transfer", success)),
+		},
+		"a failure in the last round is one": {
+			task: history(jobMessage, call("1", "look", success), call("2", "pay", failure)),
+			want: paymentFailed,
+		},
+		"a call beside the failure doesn't make up for it": {
+			task: history(jobMessage, startsCall("1", "pay"), startsCall("2", "look"),
+				reportsCall("1", "pay", failure), reportsCall("2", "look", success)),
+			want: paymentFailed,
+		},
+		"nor does ADK's hand-over": {
+			task: history(jobMessage, call("1", "pay", failure), call("2", "transfer_to_agent", success)),
+			want: paymentFailed,
+		},
+		"nor does LangChain's structured answer": {
+			task: history(jobMessage, call("1", "pay", failure), call("2", "Report", `"Returning structured response: ok"`)),
+			want: paymentFailed,
+		},
+		"a call that still waits for its approval is one": {
+			task: history(jobMessage, startsCall("1", "pay"), asksApproval, approval),
+			want: "a call that needed an approval has no result",
+		},
+		"a name that may be data stays out of it": {
+			store: v1alpha1.OutputNone,
+			task:  history(jobMessage, call("1", "check_DE89", failure)),
+			want:  "its last call of a tool has failed",
+		},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			response := readResponse(tc.task)
+			listed := expect.CountTools(&v1alpha1.JobSpec{Output: v1alpha1.Output{Store: tc.store}}, response)
+
+			assert.Same(t, "the contradiction", expect.FindContradiction(listed, response), tc.want)
+		})
+	}
+}
+
+func TestProceedsAfterRejection(t *testing.T) {
+	assert.Same(t, "after a later approval", readResponse(history(jobMessage, rejection, approval)).ProceedsAfterRejection(), true)
+	assert.Same(t, "after an earlier approval", readResponse(history(jobMessage, approval, rejection)).ProceedsAfterRejection(), false)
+}

@@ -1,0 +1,102 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package outbox
+
+import (
+	"strings"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file adds to the report of any job that ends without success what it may have done, and why it isn't retried.
+
+// maxNamedTools limits the tools in a sentence. status.tools has the others.
+const maxNamedTools = 3
+
+// completeFailure returns a report with those additions. Any other report stays as it is.
+func (s *statusDraft) completeFailure(report record.Report) record.Report {
+	if !s.Phase.Finished() || s.Phase == v1alpha1.PhaseCompleted || s.decision.record.IsReply() {
+		return report
+	}
+	dec := jobDecision{s.decision}
+
+	work := dec.nameCalledTools(s) + " may have run"
+	namesWork := report.Reason == v1alpha1.ReasonFailedAfterWork || strings.HasSuffix(report.Summary, work)
+	if len(s.Tools) > 0 && !namesWork {
+		report.Summary = strings.TrimPrefix(report.Summary+"; "+work, "; ")
+		report.Message = text.AppendSentence(report.Message, "Before that, "+work)
+	}
+
+	if obstacle := dec.describeRetryObstacle(s, report.Reason); obstacle != "" {
+		report.Message = text.AppendSentence(report.Message, "spec.retry doesn't apply "+obstacle)
+	}
+	return report
+}
+
+// nameCalledTools returns the expected tool that the task has called, or else its last tools, such as "look or ship".
+func (dec jobDecision) nameCalledTools(draft *statusDraft) string {
+	if expected := dec.calledExpectedTool(draft); expected != "" {
+		return expected
+	}
+
+	var names []string
+	for _, tool := range draft.Tools[max(0, len(draft.Tools)-maxNamedTools):] {
+		names = append(names, tool.Name)
+	}
+	if len(draft.Tools) > maxNamedTools {
+		names = append(names, "another tool")
+	}
+	return strings.Join(names, " or ")
+}
+
+// calledExpectedTool returns the name of the first expected tool that the draft lists, or "" if there is none.
+func (dec jobDecision) calledExpectedTool(draft *statusDraft) string {
+	for _, tool := range draft.Tools {
+		if dec.timesExpected(tool.Name) > 0 {
+			return tool.Name
+		}
+	}
+	return ""
+}
+
+// hasRetryableFailure reports whether spec.retry covers the way in which the task has ended. That takes proof that it
+// has called no tool, unless the job is safeToRepeat.
+func (dec jobDecision) hasRetryableFailure(draft *statusDraft) bool {
+	// A tool may fail because it was rejected, and a retry would ask for the same approval again.
+	if draft.State != v1alpha1.TaskStateFailed || record.HasRejection(&draft.DelegationStatus) {
+		return false
+	}
+
+	// A restore doesn't revoke safeToRepeat for a failure that the task itself shows, unless the job expects tools.
+	mayRepeat := dec.mayRepeatWork() || (dec.spec.SafeToRepeat && !dec.expectsTools())
+	return draft.Verdict.Outcome == v1alpha1.VerdictNoCall || mayRepeat
+}
+
+// describeRetryObstacle completes the sentence "spec.retry doesn't apply …". It returns "" if the job has no retries,
+// or if only their limit or a deadline has ended them.
+func (dec jobDecision) describeRetryObstacle(draft *statusDraft, reason v1alpha1.Reason) string {
+	if dec.spec.Retry == nil || draft.Phase != v1alpha1.PhaseFailed || dec.hasRetryableFailure(draft) {
+		return ""
+	}
+
+	isLost := reason == v1alpha1.ReasonTaskNotFound
+	switch {
+	case record.HasRejection(&draft.DelegationStatus):
+		return "after a rejection"
+	case !isLost && draft.State != v1alpha1.TaskStateFailed:
+		return "unless the agent reports the task as failed"
+	case dec.spec.SafeToRepeat && dec.record.HasMissedTaskStart():
+		return "to a task from before a restore or a rebuild"
+	case dec.spec.SafeToRepeat:
+		return ""
+	case isLost:
+		return "to a lost task, unless the job is safeToRepeat"
+	case len(draft.Tools) > 0 || dec.Agent.ReportsAllWork:
+		return "once a tool may have run, unless the job is safeToRepeat"
+	default:
+		return "unless the job is safeToRepeat, because the agent doesn't declare contract.reportsAllWork"
+	}
+}
