@@ -123,6 +123,7 @@ func (b *bench) agentWithInterface(base string) *harness.RemoteAgentBuilder {
 // createAgent creates one of the column's RemoteAgents. Only a proxied one deduplicates.
 func (b *bench) createAgent(suffix string, builder *harness.RemoteAgentBuilder) {
 	agent := builder.Build()
+	agent.Spec.Contract.ReportsAllWork = nil // only its card may declare that
 	agent.Name = b.id() + suffix
 
 	switch {

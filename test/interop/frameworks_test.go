@@ -106,7 +106,7 @@ var scenarios = []*scenario{
 		id:    "reject",
 		title: "`--reject` with a reason",
 		run:   rejectRefund(withPlugin("--reject", "The parcel was opened")),
-		want:  "Completed",
+		want:  "Failed (ApprovalRejected)",
 	},
 	{
 		id:            "manifest-yes",
@@ -119,7 +119,7 @@ var scenarios = []*scenario{
 		id:            "manifest-no",
 		title:         "rejection by manifest",
 		run:           rejectRefund(withManifest("reject", "The parcel was opened")),
-		want:          "Completed",
+		want:          "Failed (ApprovalRejected)",
 		needsQuestion: true,
 	},
 	{

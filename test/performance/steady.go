@@ -69,6 +69,7 @@ func (t *tenant) runJob(name string) error {
 	ttl := int32(max(t.scaleTime(steadyTTL), 10*time.Second).Seconds())
 	d := t.newDelegation(name, mixed)
 	d.Spec.TTLSecondsAfterFinished = &ttl
+	d.Spec.SafeToRepeat = true
 	d.Spec.Retry = &v1alpha1.RetryPolicy{Limit: 1, Backoff: metav1.Duration{Duration: time.Second}}
 	if err := t.client.Create(t.ctx, d); err != nil {
 		return err

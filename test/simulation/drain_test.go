@@ -59,8 +59,8 @@ var drainScenarios = map[string]func(*world){
 		w.startManager()
 
 		w.expectPhaseAfter(defaultAttemptTimeout-15*time.Second, "pay", v1alpha1.PhaseWorking)
-		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
-		w.expectMessage(books, "pay", "no result")
+		w.expectWithinSeconds("pay", v1alpha1.ReasonExpectationNotMet)
+		w.expectMessage(books, "pay", "neither a result")
 	},
 
 	"a drain lasts as long as a raised attemptTimeout": func(w *world) {

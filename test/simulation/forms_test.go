@@ -30,7 +30,7 @@ var formScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 		w.answerForm("rejection", "reject")
 
-		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
 		a.expectDecisions(true, false)
 	},
 	"words that don't fit a form are Rejected unsent, and the question stays open": func(w *world) {

@@ -55,7 +55,7 @@ var newestCallScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "pay", Work: time.Minute, Questions: 1, Failures: 1}, withRetries(1))
 		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
 
-		w.answerForm("first", "reject")
+		w.answerForm("first", "approve")
 		w.mustAwait(books, "pay", v1alpha1.ReasonRetrying)
 
 		w.expectRefusedApproval()
@@ -92,7 +92,7 @@ func (a *agent) expectOnlyRejectionIsSent() {
 
 	a.w.answerForm("rejection", "reject")
 
-	a.w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	a.w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
 	a.expectDecisions(false)
 }
 

@@ -206,7 +206,7 @@ var rejectionScenarios = map[string]func(*world){
 		w.rejectPayment(guardedPayment)
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
-		w.expectSummary("pay", "rejected by reply rejection")
+		w.expectMessage(books, "pay", "rejected by reply rejection")
 	},
 	"job that needs a rejected job's result speaks of no failure": func(w *world) {
 		w.rejectPayment(guardedPayment)

@@ -42,7 +42,7 @@ const (
 	promiseContext      = "P22: no message enters a context in which another task is unfinished"
 	promiseEvidence     = "P17: a job completes only with its evidence, a user's decision or a receipt's outcome"
 	promiseNoRerun      = "P18: an unmet expectation causes no send"
-	promiseWorkOnce     = "P19: no retry without consent follows the work of an expected tool"
+	promiseWorkOnce     = "P19: no retry without consent follows a tool's work"
 	promiseSucceeded    = "Succeeded is True exactly for completed work"
 	promiseRealDoubt    = "no message is in doubt without need"
 	promiseTaskKept     = "no task that the agent has counts as lost"

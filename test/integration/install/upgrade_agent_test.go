@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // payer is an agent that reports its calls of the tool pay, and doesn't deduplicate. A message's text is a script: the
@@ -23,6 +25,7 @@ import (
 //	pay, error      call the tool, which succeeds or returns an error
 //	fail, ask, run  leave the task in that state, instead of completing it
 //	big, direct     return a large result, or a message instead of a task
+//	huge, silent    return a result that the cluster can't store, or none
 //	lose, hold      close the connection instead of responding, or wait until the test releases the response
 type payer struct {
 	// listingURL serves ListTasks, and blindURL doesn't.
@@ -65,8 +68,10 @@ func (p *payer) handler(lists bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if r.Method == http.MethodGet {
-			_, _ = fmt.Fprintf(w, `{"name": "payer", "version": "1", "capabilities": {"pushNotifications": true},
-				"supportedInterfaces": [{"url": "http://%s", "protocolBinding": "JSONRPC", "protocolVersion": "1.0"}]}`, r.Host)
+			_, _ = fmt.Fprintf(w, `{"name": "payer", "version": "1",
+				"capabilities": {"pushNotifications": true, "extensions": [{"uri": %q}]},
+				"supportedInterfaces": [{"url": "http://%s", "protocolBinding": "JSONRPC", "protocolVersion": "1.0"}]}`,
+				v1alpha1.ReportedWorkExtensionURI, r.Host)
 			return
 		}
 
@@ -173,10 +178,14 @@ func (p *payer) play(task *a2a.Task, script []string) {
 			task.Status = a2a.TaskStatus{State: a2a.TaskStateWorking}
 		case "big":
 			report = strings.Repeat("Zürich, paid\n", 100_000)
+		case "huge":
+			report = strings.Repeat("Zürich, paid\n", 400_000)
+		case "silent":
+			report = ""
 		}
 	}
 
-	if task.Status.State == a2a.TaskStateCompleted {
+	if task.Status.State == a2a.TaskStateCompleted && report != "" {
 		task.Artifacts = []*a2a.Artifact{{ID: "report", Parts: a2a.ContentParts{a2a.NewTextPart(report)}}}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -43,7 +44,7 @@ const (
 )
 
 // finishedStories have ended before the upgrade. Nothing may change their outcome, or reach the agent.
-var finishedStories = []story{
+var finishedStories = append(unjudgedStories(), []story{
 	{name: "completed", script: "pay", before: steps(ends)},
 	{name: "completed-as-expected", script: "pay", spec: lines(expectsPay), before: steps(ends), serverSide: true},
 	{name: "large-result", script: "big", before: steps(ends), after: steps(hasLargeResult)},
@@ -73,6 +74,34 @@ var finishedStories = []story{
 
 	{name: "restored", script: "pay", agent: "listing", spec: lines(expectsPay), before: steps(ends), whileDown: steps(statusLost)},
 	{name: "restored-unmet", script: "direct", spec: lines("expect: {text: Paid}"), before: steps(ends), whileDown: steps(statusLost)},
+}...)
+
+// unjudgedStories have succeeded on the agent's word in formats 1 to 3, and wouldn't today.
+func unjudgedStories() []story {
+	var all []story
+	for _, s := range []story{
+		{name: "declined", script: "error", before: steps(ends)},
+		{name: "unapproved", script: "ask", before: steps(asks, run("reply --reject"), ends)},
+		{name: "silent", script: "silent", before: steps(ends)},
+		{name: "oversized", script: "huge", before: steps(ends)},
+	} {
+		s.agent = "listing"
+		redone, lost, restored := s, s, s
+
+		redone.name += "-and-deleted"
+		redone.before = slices.Concat(s.before, steps(deleted))
+		redone.after = steps(applied, ends, deleted, applied)
+
+		lost.name += "-and-forgotten"
+		lost.before = slices.Concat(s.before, steps(deleted, forgotten))
+		lost.after = redone.after
+
+		restored.name += "-and-restored"
+		restored.whileDown = steps(statusLost)
+
+		all = append(all, s, redone, lost, restored)
+	}
+	return all
 }
 
 // unfinishedStories continue after the upgrade. Each has to end like its twin, which only the new version has handled.
@@ -83,6 +112,8 @@ var unfinishedStories = []story{
 	{name: "running-and-canceled", script: "run", before: steps(works), after: steps(run("cancel"))},
 	{name: "running-and-lost", script: "run", spec: lines(retrySoon, repeatable), before: steps(works), whileDown: steps(forgotten)},
 	{name: "asking", script: "ask", spec: lines(expectsPay), before: steps(asks), after: steps(run("reply --approve"))},
+	{name: "asking-in-vain", script: "ask", before: steps(asks), after: steps(run("reply --reject"))},
+	{name: "running-in-vain", script: "error run", before: steps(works), after: steps(completes)},
 	{name: "unknown", script: "pay lose", before: steps(isUnknown), after: steps(run("resolve --resend"))},
 	{name: "retried", script: "pay fail", spec: lines(expectsPay), before: steps(ends), after: steps(run("retry --force"), isRetried)},
 	{name: "overruled", spec: lines(expectsPay), before: steps(ends), after: steps(run("resolve --done --as=editor"), succeeds)},
@@ -99,6 +130,7 @@ var unfinishedStories = []story{
 		before: steps(awaitsRetry), isBrief: true,
 	},
 	{name: "retry-due-after-error", script: "error fail", spec: lines(retryLater, expectsPay), before: steps(hasFailedTask), isBrief: true},
+	{name: "retry-due-unexpected", script: "pay fail", spec: lines(retryLater), before: steps(hasFailedTask), isBrief: true},
 	{name: "in-flight", script: "pay hold", agent: "listing", before: steps(arrives), isBrief: true},
 	{name: "in-flight-at-the-proxy", script: "pay hold", agent: "proxied", before: steps(arrives), isBrief: true},
 	{name: "in-flight-and-repeatable", script: "hold", spec: lines(repeatable), before: steps(arrives), isBrief: true},

@@ -178,12 +178,14 @@ func (b *DelegationBuilder) Build() *v1alpha1.Delegation { return b.d.DeepCopy()
 type RemoteAgentBuilder struct{ ra *v1alpha1.RemoteAgent }
 
 // RemoteAgent begins a RemoteAgent with a card at url. Its tasks are polled often, without streams or pushes.
+// It reports all of its work, so that a scripted failure can be retried.
 func (s *Space) RemoteAgent(url string) *RemoteAgentBuilder {
 	ra := &v1alpha1.RemoteAgent{}
 	ra.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("RemoteAgent"))
 	ra.Namespace = s.Namespace
 	ra.Name = AgentName
 	ra.Spec.CardURL = url
+	ra.Spec.Contract.ReportsAllWork = new(true)
 
 	return (&RemoteAgentBuilder{ra}).
 		AttemptTimeout(10*time.Second).
