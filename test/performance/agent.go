@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -37,7 +38,7 @@ const mixedWork = 200 * time.Millisecond
 
 // agent speaks the JSON-RPC binding of A2A 1.0. It uses no SDK, whose server would take CPU from the manager.
 type agent struct {
-	// polledResult is the message with which a polled task completes. If it is empty, there is none.
+	// polledResult is the message with which a polled task completes. If it is empty, that is one word.
 	polledResult string
 
 	// onMessage receives the first word of each message, except of a retry.
@@ -59,6 +60,7 @@ type task struct {
 	ContextID string     `json:"contextId,omitempty"`
 	Status    taskStatus `json:"status"`
 	Artifacts []object   `json:"artifacts,omitempty"`
+	History   []object   `json:"history,omitempty"`
 }
 
 type taskStatus struct {
@@ -76,8 +78,8 @@ type rpcRequest struct {
 // params has the parameters of SendMessage, GetTask and ListTasks.
 type params struct {
 	Message struct {
-		ContextID, TaskID string
-		Parts             [1]struct{ Text string }
+		MessageID, ContextID, TaskID string
+		Parts                        [1]struct{ Text string }
 	}
 	ID, ContextID, PageToken string
 	StatusTimestampAfter     time.Time
@@ -105,7 +107,9 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case call.Method == "SendMessage" && b == mixed:
 		response["result"] = object{"task": a.createMixedTask(name, call.Params.Message.ContextID)}
 	case call.Method == "SendMessage":
-		response["result"] = object{"task": a.createTask(b, call.Params.Message.ContextID)}
+		t := a.createTask(b, call.Params.Message.ContextID)
+		t.History = []object{{"messageId": call.Params.Message.MessageID, "role": "ROLE_USER"}} // as an SDK keeps it
+		response["result"] = object{"task": t}
 	case call.Method == "GetTask":
 		a.polls.Add(1)
 		response["result"] = a.getTask(call.Params.ID)
@@ -127,19 +131,20 @@ func (a *agent) createTask(b behavior, contextID string) task {
 	}
 	switch b {
 	case instant:
-		summary := object{"text": "all accounts are reconciled"}
 		report := object{"text": strings.Repeat("account 1000: 4 bookings, balanced\n", 8), "mediaType": "text/plain"}
 		t.Status = done
-		t.Status.Message = object{"messageId": "r-1", "role": "ROLE_AGENT", "parts": []object{summary}}
+		t.Status.Message = finalMessage("all accounts are reconciled")
 		t.Artifacts = []object{{"artifactId": "report", "name": "report.txt", "parts": []object{report}}}
 	case polled:
 		t.Status.Timestamp = done.Timestamp.Add(-time.Microsecond)
-		if a.polledResult != "" {
-			done.Message = object{"messageId": "r-1", "role": "ROLE_AGENT", "parts": []object{{"text": a.polledResult}}}
-		}
+		done.Message = finalMessage(cmp.Or(a.polledResult, "Done."))
 		a.tasks = append(a.tasks, task{ID: t.ID, ContextID: contextID, Status: done})
 	}
 	return t
+}
+
+func finalMessage(text string) object {
+	return object{"messageId": "r-1", "role": "ROLE_AGENT", "parts": []object{{"text": text}}}
 }
 
 // createMixedTask returns a task that asks a question for the job "ask-…", fails for "fail-…", fails the first time for
@@ -171,7 +176,7 @@ func (a *agent) getTask(id string) task {
 	_, isReplied := a.replied.Load(id)
 	switch at, err := time.Parse(time.RFC3339Nano, end); {
 	case isReplied, err == nil && time.Now().After(at):
-		return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateCompleted}}
+		return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateCompleted, Message: finalMessage("Done.")}}
 	case end == "ask":
 		question := object{"messageId": "q-1", "role": "ROLE_AGENT", "parts": []object{{"text": "Pay 1,200 EUR?"}}}
 		return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateInputRequired, Message: question}}

@@ -172,9 +172,19 @@ func agentWithTasksIn(in a2a.TaskState) func(*testing.T) string {
 		return harness.StartInstantAgent(t, func(call *a2asrv.ExecutorContext) a2a.Event {
 			task := a2a.NewSubmittedTask(call, call.Message)
 			task.Status.State = in
+			task.Artifacts = []*a2a.Artifact{{ID: "report", Parts: a2a.ContentParts{a2a.NewTextPart("Done.")}}}
 			return task
 		})
 	}
+}
+
+func returnsTooMuch(t *testing.T) string {
+	return harness.StartInstantAgent(t, func(call *a2asrv.ExecutorContext) a2a.Event {
+		task := a2a.NewSubmittedTask(call, call.Message)
+		task.Status.State = a2a.TaskStateCompleted
+		task.Artifacts = []*a2a.Artifact{{ID: "report", Parts: a2a.ContentParts{a2a.NewTextPart(strings.Repeat("x", 5<<20))}}}
+		return task
+	})
 }
 
 // refusesToCancel starts an agent whose task never ends.
@@ -330,6 +340,15 @@ var states = []state{
 		agent:       agentWithTasksIn(a2a.TaskStateFailed),
 		phase:       v1alpha1.PhaseFailed,
 		reason:      "Failed",
+		wantArgo:    degraded,
+		wantKstatus: status.FailedStatus,
+		wantActions: "done",
+	},
+	{
+		name:        "a job whose result can't be stored is degraded",
+		agent:       returnsTooMuch,
+		phase:       v1alpha1.PhaseCompleted,
+		reason:      "ResultMissing",
 		wantArgo:    degraded,
 		wantKstatus: status.FailedStatus,
 		wantActions: "done",

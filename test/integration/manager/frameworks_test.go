@@ -159,7 +159,7 @@ func TestAgentThatRequiresOutputModesGetsThem(t *testing.T) {
 		if method == "message/send" && !params.Get("configuration.acceptedOutputModes").IsArray() {
 			return ""
 		}
-		return completedTask()
+		return completedTask(`{"parts":[{"kind":"text","text":"Done."}]}`)
 	})
 
 	s.Create(s.RemoteAgent(url).Build(), s.Delegation("d").Build())

@@ -163,7 +163,7 @@ var scaffolds = map[string]scaffold{
 	},
 	"Reply with a manifest": {
 		setup:  askForApproval,
-		verify: `prints rejected kubectl delegation result payment`,
+		verify: `prints 'rejected adjustment' exits 2 kubectl delegation result payment`,
 	},
 	"Find out who approved what": {
 		setup: askForApproval + `
@@ -176,6 +176,7 @@ var scaffolds = map[string]scaffold{
 	"Find failed jobs and retry them": {
 		prepare: startPayer,
 		setup: `kubectl delegation agent add payer "$PAYER"
+			kubectl patch remoteagent payer --type=merge -p '{"spec":{"contract":{"reportsAllWork":true}}}'
 			pay() {
 				kubectl delegation create "invoice-$1" --label batch=invoices --agent payer \
 					--message-id "invoice-$1" --expect-tool pay --text "Pay invoice $1" "${@:2}"

@@ -67,8 +67,16 @@ func respondWithTask(call harness.RPCCall, id string, state v1alpha1.TaskState) 
 	return taskResponseTo(call, map[string]any{"id": id, "contextId": "c-" + id, "status": map[string]any{"state": state}})
 }
 
-// taskResponseTo returns a task in the shape that the call's method requires.
+// doneArtifacts is the result of a stand-in whose test is about something else.
+var doneArtifacts = []any{map[string]any{"artifactId": "result", "parts": []any{map[string]any{"text": "Done."}}}}
+
+// taskResponseTo returns a task in the shape that the call's method requires. A completed one gets a result if it has none.
 func taskResponseTo(call harness.RPCCall, task map[string]any) harness.RPCResponse {
+	status, _ := task["status"].(map[string]any)
+	if status["state"] == v1alpha1.TaskStateCompleted && task["artifacts"] == nil && status["message"] == nil {
+		task["artifacts"] = doneArtifacts
+	}
+
 	if call.Method == harness.SendMessage {
 		return harness.RPCResponse{Result: map[string]any{"task": task}}
 	}

@@ -296,6 +296,7 @@ func TestWrongEndpoint(t *testing.T) {
 					return noSuchMethodResponse
 				}
 				task := map[string]any{"kind": "task", "id": "t-1", "contextId": "c-1", "status": map[string]any{"state": "completed"}}
+				task["artifacts"] = doneArtifacts
 				return harness.RPCResponse{Result: task}
 			},
 			wantNamed: "protocolVersion",
