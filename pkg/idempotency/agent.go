@@ -33,10 +33,11 @@ type Agent struct {
 	handler a2asrv.RequestHandler
 	card    *a2a.AgentCard
 	mux     *http.ServeMux
+	delay   *resumeDelay
 }
 
-// New returns an agent that deduplicates messages. It creates or upgrades its tables in config.DB, and resumes the
-// tasks that the previous process didn't finish.
+// New returns an agent that deduplicates messages. It creates or upgrades its tables in config.DB. After
+// [Config.ResumeDelay], it resumes the tasks that the previous process didn't finish, unless they were canceled.
 //
 // ctx must live until the agent shuts down. Until it is canceled, the agent deletes expired rows in the background.
 // Afterwards, a failing task is left unfinished and resumes at the next startup, unless [Config.DisableResume] is set.
@@ -50,7 +51,10 @@ func New(ctx context.Context, config Config) (*Agent, error) {
 
 // ServeHTTP serves the agent card at its well-known path, and each of the card's A2A 1.0 JSON-RPC and HTTP+JSON
 // interfaces at the path of its URL.
-func (a *Agent) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.mux.ServeHTTP(w, r) }
+func (a *Agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	a.delay.start()
+	a.mux.ServeHTTP(w, r)
+}
 
 // RequestHandler returns the deduplicating handler, for a transport that ServeHTTP doesn't serve, such as gRPC.
 func (a *Agent) RequestHandler() a2asrv.RequestHandler { return a.handler }
@@ -73,10 +77,12 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 		return nil, err
 	}
 
+	delay := newResumeDelay(config.resumeDelay())
+
 	// Move the interceptors in front of the table. Behind it, a duplicate would skip authentication.
 	handler := &a2asrv.InterceptedHandler{
 		Handler:      dedup.Handler(accessGuard{RequestHandler: sdk}, stores.table, config.Principal),
-		Interceptors: sdk.Interceptors,
+		Interceptors: append([]a2asrv.CallInterceptor{delay}, sdk.Interceptors...),
 		Logger:       sdk.Logger,
 	}
 	sdk.Interceptors = nil
@@ -88,7 +94,7 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	}
 
 	if !config.DisableResume {
-		if err := resumeTasks(ctx, sdk, stores.tasks, config.Logger); err != nil {
+		if err := resumeTasks(ctx, sdk, stores.tasks, delay, config.Logger); err != nil {
 			return nil, err
 		}
 	}
@@ -96,7 +102,7 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	go stores.table.Sweep(ctx)
 	go stores.tasks.Sweep(ctx, config.taskRetention(), stores.steps, config.Logger)
 
-	return &Agent{handler: handler, card: card, mux: mux}, nil
+	return &Agent{handler: handler, card: card, mux: mux, delay: delay}, nil
 }
 
 // agentStores holds an agent's durable state.

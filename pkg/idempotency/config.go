@@ -18,6 +18,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
+// DefaultResumeDelay is the default of [Config.ResumeDelay]. The operator repeats a cancellation at least every
+// 30 seconds.
+const DefaultResumeDelay = 45 * time.Second
+
 // Config configures an agent. DB, Executor, Card and Principal are required.
 type Config struct {
 	// DB holds the messages, tasks and steps. Open it with sqlite.Open or postgres.Open, which make writes durable.
@@ -28,6 +32,7 @@ type Config struct {
 	Executor a2asrv.AgentExecutor
 
 	// Card is the unsigned agent card. The agent serves a copy that also declares the deduplication extension.
+	// It never adds the reported-work extension, because only the author of Executor knows whether that is true.
 	Card *a2a.AgentCard
 
 	// Principal returns the caller's name, which scopes messageIds and tasks. An empty name is rejected.
@@ -50,6 +55,12 @@ type Config struct {
 	// Lease is how long duplicates fail with [dedup.ErrInProgress] after the process that handled the first copy has
 	// died. The default is 15 seconds.
 	Lease time.Duration
+
+	// ResumeDelay is how long the agent serves requests before it resumes the interrupted tasks, so that a client can
+	// cancel a task that it gave up during the outage. The default is [DefaultResumeDelay].
+	// The delay starts at the first request, which shows that the agent is reachable. An agent that gets no request
+	// starts it after four times that duration.
+	ResumeDelay time.Duration
 
 	// DisableResume prevents New from resuming interrupted tasks, which then stay unfinished until a client cancels
 	// them. Set it if Executor has side effects outside [Step]. Also set it if several processes share DB, because New
@@ -78,7 +89,7 @@ func (c Config) validate() error {
 		return errors.New("the DB, Executor, Card and Principal fields are required")
 	}
 
-	if min(c.Retention, c.TaskRetention, c.Lease) < 0 {
+	if min(c.Retention, c.TaskRetention, c.Lease, c.ResumeDelay) < 0 {
 		return errors.New("durations must not be negative: use 0 for the default")
 	}
 	if c.retention() < time.Second {
@@ -95,3 +106,5 @@ func (c Config) validate() error {
 func (c Config) retention() time.Duration { return cmp.Or(c.Retention, dedup.DefaultRetention) }
 
 func (c Config) taskRetention() time.Duration { return max(c.TaskRetention, c.retention()) }
+
+func (c Config) resumeDelay() time.Duration { return cmp.Or(c.ResumeDelay, DefaultResumeDelay) }

@@ -24,6 +24,10 @@ func TestNewRefusesAnUnsafeConfig(t *testing.T) {
 			given:     func(c *idempotency.Config) { c.Retention = -1 },
 			wantError: "negative",
 		},
+		"a negative resume delay": {
+			given:     func(c *idempotency.Config) { c.ResumeDelay = -1 },
+			wantError: "negative",
+		},
 		"a retention without a unit": {
 			given:     func(c *idempotency.Config) { c.Retention = 72 },
 			wantError: "one second",

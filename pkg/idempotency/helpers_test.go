@@ -33,10 +33,11 @@ func newConfig(t *testing.T) idempotency.Config {
 	t.Cleanup(func() { _ = db.Close() })
 
 	return idempotency.Config{
-		DB:        db,
-		Card:      &a2a.AgentCard{},
-		Principal: idempotency.AuthenticatedUser,
-		Options:   []a2asrv.RequestHandlerOption{a2asrv.WithCallInterceptors(authenticator{})},
+		DB:          db,
+		Card:        &a2a.AgentCard{},
+		ResumeDelay: time.Millisecond,
+		Principal:   idempotency.AuthenticatedUser,
+		Options:     []a2asrv.RequestHandlerOption{a2asrv.WithCallInterceptors(authenticator{})},
 		Executor: newExecutor(func(_ context.Context, _ *a2asrv.ExecutorContext, yield yieldFunc) {
 			yield(a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart("done")), nil)
 		}),

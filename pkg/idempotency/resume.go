@@ -35,8 +35,11 @@ type (
 	firstMessageKey struct{}
 )
 
-// resumeTasks restarts, in the background, the tasks that the previous process didn't finish. logger may be nil.
-func resumeTasks(ctx context.Context, sdk a2asrv.RequestHandler, tasks *sqltasks.Store, logger *slog.Logger) error {
+// resumeTasks lists the tasks that the previous process didn't finish, and restarts them in the background after the
+// delay. logger may be nil.
+func resumeTasks(
+	ctx context.Context, sdk a2asrv.RequestHandler, tasks *sqltasks.Store, delay *resumeDelay, logger *slog.Logger,
+) error {
 	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 
 	interrupted, err := tasks.All(ctx, a2a.TaskStateSubmitted, a2a.TaskStateWorking)
@@ -48,7 +51,11 @@ func resumeTasks(ctx context.Context, sdk a2asrv.RequestHandler, tasks *sqltasks
 
 	for _, stored := range interrupted {
 		go func() {
-			err := resumeTask(ctx, sdk, stored)
+			if err := delay.wait(ctx); err != nil {
+				return
+			}
+
+			err := resumeTask(ctx, sdk, tasks, stored)
 			if err != nil && ctx.Err() == nil {
 				logger.Warn("can't resume a task", "task", stored.Task.ID, "error", err)
 			}
@@ -59,7 +66,9 @@ func resumeTasks(ctx context.Context, sdk a2asrv.RequestHandler, tasks *sqltasks
 
 // resumeTask reruns the executor with the caller's last message. It bypasses the table, which would treat that message
 // as a duplicate.
-func resumeTask(ctx context.Context, sdk a2asrv.RequestHandler, stored *taskstore.StoredTask) error {
+func resumeTask(
+	ctx context.Context, sdk a2asrv.RequestHandler, tasks *sqltasks.Store, stored *taskstore.StoredTask,
+) error {
 	message, isFirst := lastCallerMessage(stored.Task)
 	if message == nil {
 		return errors.New("the executor removed the caller's message from the task history")
@@ -73,7 +82,23 @@ func resumeTask(ctx context.Context, sdk a2asrv.RequestHandler, stored *taskstor
 		ctx = context.WithValue(ctx, firstMessageKey{}, stored.Task.ID)
 	}
 
+	current, err := tasks.Get(ctx, stored.Task.ID)
+	if err != nil {
+		return err
+	}
+	if !isStillInterrupted(current.Task, message) {
+		return nil
+	}
+
 	return sendWithBackoff(ctx, sdk, message)
+}
+
+// isStillInterrupted is false if the task has been canceled since the startup, or if a newer message has restarted it.
+func isStillInterrupted(task *a2a.Task, interrupted *a2a.Message) bool {
+	isUnfinished := task.Status.State == a2a.TaskStateSubmitted || task.Status.State == a2a.TaskStateWorking
+	last, _ := lastCallerMessage(task)
+
+	return isUnfinished && last != nil && last.ID == interrupted.ID
 }
 
 // lastCallerMessage returns the caller's last message, or nil, and whether it is the one that created the task.

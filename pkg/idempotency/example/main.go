@@ -25,14 +25,15 @@ import (
 func main() {
 	address := flag.String("listen", "127.0.0.1:8080", "address to listen on")
 	path := flag.String("db", "agent.db", "SQLite file for messages, tasks and steps")
+	resumeDelay := flag.Duration("resume-delay", idempotency.DefaultResumeDelay, "time to cancel an interrupted task")
 	flag.Parse()
 
-	if err := run(context.Background(), *address, *path); err != nil {
+	if err := run(context.Background(), *address, *path, *resumeDelay); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, address, path string) error {
+func run(ctx context.Context, address, path string, resumeDelay time.Duration) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return err
@@ -45,12 +46,13 @@ func run(ctx context.Context, address, path string) error {
 	}
 
 	agent, err := idempotency.New(ctx, idempotency.Config{
-		DB:        db,
-		Executor:  a2asrv.AgentExecutorFunc(execute),
-		Card:      newCard(url),
-		Principal: idempotency.SingleCaller,
-		Lease:     3 * time.Second,
-		Logger:    slog.Default(),
+		DB:          db,
+		Executor:    a2asrv.AgentExecutorFunc(execute),
+		Card:        newCard(url),
+		Principal:   idempotency.SingleCaller,
+		Lease:       3 * time.Second,
+		ResumeDelay: resumeDelay,
+		Logger:      slog.Default(),
 	})
 	if err != nil {
 		return err
