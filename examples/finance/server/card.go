@@ -13,6 +13,7 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -53,6 +54,11 @@ func newCard(config Config, table *dedup.Table, baseURL string) *a2a.AgentCard {
 
 	if config.Dedup {
 		card.Capabilities.Extensions = []a2a.AgentExtension{table.Extension()}
+	}
+	if config.History {
+		// Postings are the only side effects, and toolLog stores each call in the history before it runs.
+		reportedWork := a2a.AgentExtension{URI: v1alpha1.ReportedWorkExtensionURI}
+		card.Capabilities.Extensions = append(card.Capabilities.Extensions, reportedWork)
 	}
 	if config.Token != "" {
 		card.SecuritySchemes = a2a.NamedSecuritySchemes{"bearer": a2a.HTTPAuthSecurityScheme{Scheme: "Bearer"}}

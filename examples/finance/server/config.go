@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency"
 )
 
 // Config configures the agent. Start from [Defaults].
@@ -27,18 +29,20 @@ type Config struct {
 	Push bool
 	// Delay is the simulated working time between a message and the result or question.
 	Delay time.Duration
+	// ResumeDelay is how long clients have after a restart to cancel an interrupted task, before it resumes.
+	ResumeDelay time.Duration
 	// Faults specifies the faults to inject.
 	Faults Faults
 }
 
 // Defaults returns the configuration of a well-behaved agent.
 func Defaults() Config {
-	return Config{Dedup: true, History: true, Approval: true}
+	return Config{Dedup: true, History: true, Approval: true, ResumeDelay: idempotency.DefaultResumeDelay}
 }
 
 func (c Config) validate() error {
 	negativeCount := min(c.Faults.LoseResponses, c.Faults.FailAfterAccept) < 0
-	negativeDuration := min(c.Faults.DelayResponse, c.Delay, c.Retention) < 0
+	negativeDuration := min(c.Faults.DelayResponse, c.Delay, c.ResumeDelay, c.Retention) < 0
 	if negativeCount || negativeDuration {
 		return errors.New("counts and durations must not be negative")
 	}

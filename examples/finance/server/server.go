@@ -13,7 +13,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -22,7 +21,6 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 	"github.com/a2aproject/a2a-go/v2/a2asrv/push"
-	"github.com/a2aproject/a2a-go/v2/a2asrv/taskstore"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqltasks"
@@ -45,12 +43,13 @@ type Server struct {
 	storage storage
 	table   *dedup.Table
 	witness *witness
-	// stop stops the sweepers.
+	// stop stops the sweepers, and keeps interrupted tasks from resuming.
 	stop context.CancelFunc
 }
 
-// New opens the agent's storage and resumes the tasks that the previous process didn't finish. It returns an error if
-// the configuration is invalid, or if the data directory is unusable or locked by another agent.
+// New opens the agent's storage. Serve the result at once, because the tasks that the previous process didn't finish
+// resume after [Config.ResumeDelay]. It returns an error if the configuration is invalid, or if the data directory is
+// unusable or locked by another agent.
 func New(ctx context.Context, config Config) (*Server, error) {
 	if err := config.validate(); err != nil {
 		return nil, err
@@ -94,7 +93,9 @@ func (s *Server) start(ctx context.Context) error {
 	}
 	s.Handler = s.routes(handler, metrics)
 
-	return resumeTasks(ctx, sdk, s.storage.interrupted)
+	go s.resumeTasks(ctx, sdk)
+
+	return nil
 }
 
 func (s *Server) newTaskStore() *watchedTasks {
@@ -159,20 +160,38 @@ func (s *Server) withMiddleware(handler a2asrv.RequestHandler, tasks *watchedTas
 	return &a2asrv.InterceptedHandler{Handler: handler, Interceptors: interceptors}, nil
 }
 
-// resumeTasks replays each task's last user message, bypassing deduplication. The SDK starts an execution and leaves
-// the history unchanged.
-func resumeTasks(ctx context.Context, sdk a2asrv.RequestHandler, tasks []*taskstore.StoredTask) error {
-	for _, stored := range tasks {
-		message := lastUserMessage(stored.Task)
-		message.TaskID = stored.Task.ID
-
-		req := &a2a.SendMessageRequest{Message: message, Config: &a2a.SendMessageConfig{ReturnImmediately: true}}
-		if _, err := sdk.SendMessage(ctx, req); err != nil {
-			return fmt.Errorf("resume task %s: %w", stored.Task.ID, err)
-		}
+// resumeTasks restarts the interrupted tasks, once their clients have had time to cancel them.
+func (s *Server) resumeTasks(ctx context.Context, sdk a2asrv.RequestHandler) {
+	if err := sleep(ctx, s.config.ResumeDelay); err != nil {
+		return
 	}
 
-	return nil
+	for _, stored := range s.storage.interrupted {
+		err := s.resumeTask(ctx, sdk, stored.Task.ID)
+		if err != nil && ctx.Err() == nil {
+			slog.WarnContext(ctx, "can't resume a task", "task", stored.Task.ID, "error", err)
+		}
+	}
+}
+
+// resumeTask replays the last user message of a task that hasn't been canceled, bypassing deduplication. The SDK starts
+// an execution and leaves the history unchanged.
+func (s *Server) resumeTask(ctx context.Context, sdk a2asrv.RequestHandler, id a2a.TaskID) error {
+	stored, err := s.storage.tasks.Get(ctx, id)
+	if err != nil {
+		return err
+	}
+	if stored.Task.Status.State.Terminal() {
+		return nil
+	}
+
+	message := lastUserMessage(stored.Task)
+	message.TaskID = id
+
+	req := &a2a.SendMessageRequest{Message: message, Config: &a2a.SendMessageConfig{ReturnImmediately: true}}
+	_, err = sdk.SendMessage(ctx, req)
+
+	return err
 }
 
 // lastUserMessage returns the task's latest reply, or else its request.

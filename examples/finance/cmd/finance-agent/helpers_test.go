@@ -38,7 +38,9 @@ type agent struct {
 	header http.Header // for expectResponse
 }
 
+// newCommand returns an agent that resumes its tasks at once, unless the flags set another delay.
 func newCommand(ctx context.Context, flags ...string) *exec.Cmd {
+	flags = append([]string{"--resume-delay=0"}, flags...)
 	cmd := exec.CommandContext(ctx, os.Args[0], flags...)
 	cmd.Env = append(os.Environ(), "RUN_FINANCE_AGENT=1")
 	return cmd

@@ -21,6 +21,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/examples/finance/server"
 )
 
@@ -130,6 +131,33 @@ func TestCanceledTaskReportsItsOpenCall(t *testing.T) {
 
 	expectReports(t, canceled, "tool_call", "post call-2", "post call-3")
 	expectReports(t, canceled, "tool_result", "reconcile call-1", "post call-2")
+}
+
+func TestTaskThatIsCanceledAfterARestartPostsNoMore(t *testing.T) {
+	dir := "--data-dir=" + t.TempDir()
+	task := crashInSecondPosting(t, dir)
+
+	a := startAgent(t, dir, "--resume-delay=1h")
+	canceled := a.cancel(task)
+
+	expectReports(t, canceled, "tool_call", "post call-2", "post call-3")
+	a.expectPostings(task, 1, 1)
+}
+
+func TestCardDeclaresReportedWorkOnlyWithAHistory(t *testing.T) {
+	for flag, want := range map[string]bool{"--history=true": true, "--history=false": false} {
+		t.Run(flag, func(t *testing.T) {
+			var card a2a.AgentCard
+			startAgent(t, flag).getJSON("/.well-known/agent-card.json", &card)
+
+			got := slices.ContainsFunc(card.Capabilities.Extensions, func(e a2a.AgentExtension) bool {
+				return e.URI == v1alpha1.ReportedWorkExtensionURI
+			})
+			if got != want {
+				t.Errorf("the card declares reported work: %t, want %t", got, want)
+			}
+		})
+	}
 }
 
 func TestSignalsLoseNeitherTaskNorReply(t *testing.T) {

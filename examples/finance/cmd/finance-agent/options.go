@@ -48,6 +48,7 @@ func bindAgentFlags(flags *flag.FlagSet, c *server.Config) {
 	flags.BoolVar(&c.Approval, "approval", c.Approval, "ask for approval of unusual adjustments")
 	flags.BoolVar(&c.Push, "push", false, "send push notifications, also to private addresses")
 	flags.DurationVar(&c.Delay, "delay", 0, "time from a message to the result or the question")
+	flags.DurationVar(&c.ResumeDelay, "resume-delay", c.ResumeDelay, "time to cancel an interrupted task after a restart")
 }
 
 func bindFaultFlags(flags *flag.FlagSet, f *server.Faults) {
