@@ -26,8 +26,8 @@ from starlette.applications import Starlette
 # Remove this line once you have copied resume.py next to this file.
 sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
 
-from resume import Resumable, resume_tasks
-from resume_adk import AppExecutor, ResumableSessionService
+from resume import REPORTED_WORK, Resumable, resume_tasks, safe_to_repeat
+from resume_adk import AppExecutor, ResumableSessionService, reports_all_work
 
 HOST = os.environ.get("HOST", "127.0.0.1")
 PORT = int(os.environ.get("PORT", "8000"))
@@ -46,11 +46,16 @@ shop = httpx.AsyncClient(timeout=60)
 
 
 # Keep tools asynchronous. ADK runs a synchronous one on the event loop, where it blocks every other request.
+#
+# A call that a crash has interrupted runs again only if its tool is marked with safe_to_repeat. These tools are,
+# because the shop drops a repeated key. Don't copy the mark to a tool whose API ignores keys: it could pay twice.
+@safe_to_repeat
 async def ship(order: str) -> dict[str, str]:
     """Ships an order."""
     return await call_shop(order, "shipped")
 
 
+@safe_to_repeat
 async def refund(order: str) -> dict[str, str]:
     """Refunds an order."""
     return await call_shop(order, "refunded")
@@ -86,8 +91,11 @@ tasks = DatabaseTaskStore(create_async_engine(f"sqlite+aiosqlite:///{DATA}/tasks
 async def main() -> None:
     DATA.mkdir(parents=True, exist_ok=True)
 
-    # ADK's to_a2a builds such a server too, but hides the handler that resume_tasks needs.
     card = await AgentCardBuilder(agent=agent, rpc_url=f"{PUBLIC_URL}/a2a").build()
+    if reports_all_work(app):
+        card.capabilities.extensions.append(REPORTED_WORK)
+
+    # ADK's to_a2a builds such a server too, but hides the handler that resume_tasks needs.
     handler = DefaultRequestHandler(Resumable(AppExecutor(app, sessions, files), tasks), tasks, card)
     server = Starlette(
         routes=[*create_agent_card_routes(card), *create_jsonrpc_routes(handler, "/a2a")],

@@ -7,6 +7,7 @@ On its own, ADK 2.17 treats a repeated request as a new turn, and completes the 
 It also accepts an approval as the first message of another task, which this adapter rejects.
 """
 
+import inspect
 import logging
 from collections.abc import AsyncIterator
 from contextlib import aclosing
@@ -23,20 +24,41 @@ from google.adk.a2a.executor.config import A2aAgentExecutorConfig
 from google.adk.a2a.executor.interceptors.include_artifacts_in_a2a_event import (
     include_artifacts_in_a2a_event_interceptor,
 )
-from google.adk.agents import InvocationContext
+from google.adk.agents import InvocationContext, LlmAgent
 from google.adk.apps import App
 from google.adk.artifacts import BaseArtifactService
 from google.adk.flows.llm_flows.functions import generate_request_confirmation_event
 from google.adk.sessions import DatabaseSessionService, Session
+from google.adk.tools import BaseTool, FunctionTool, LongRunningFunctionTool
 from google.adk.tools.tool_confirmation import ToolConfirmation
-from google.genai.types import FinishReason, ModelContent
+from google.genai.types import FinishReason, FunctionCall, FunctionResponse, ModelContent
 
-from resume import describe_error
+from resume import CallInDoubtError, describe_error, is_safe_to_repeat
 
 TAG = "a2a_message"
 CONFIRMATION = "adk_request_confirmation"  # the function with which ADK asks for an approval
+SIGN_IN = "adk_request_credential"  # the function with which ADK asks for a sign-in
 
 logger = logging.getLogger(__name__)
+
+
+def reports_all_work(app: App) -> bool:
+    """Returns True only if the app is certain to do all of its work in tool calls, which AppExecutor reports first.
+
+    That holds for a single LlmAgent whose tools are functions. Workflows, sub-agents, plugins, callbacks, toolsets,
+    code executors and the model's built-in tools can all work without a report.
+    """
+    agent = app.root_agent
+    if type(agent) is not LlmAgent:
+        return False
+
+    callbacks = [value for name, value in agent if name.endswith("_callback")]
+    instruction_providers = filter(callable, [agent.instruction, agent.global_instruction])
+    built_in_tools = agent.generate_content_config and agent.generate_content_config.tools
+    if any([app.plugins, agent.sub_agents, agent.code_executor, built_in_tools, *callbacks, *instruction_providers]):
+        return False
+
+    return all(inspect.isroutine(tool) or type(tool) in (FunctionTool, LongRunningFunctionTool) for tool in agent.tools)
 
 
 class ResumableSessionService(DatabaseSessionService):
@@ -126,9 +148,9 @@ class _ResumingRunner(Runner):
     def _failure(self, code: str, cause: str) -> Event:
         return Event(author=self.agent.name, error_code=code, error_message=cause)
 
-    def _interrupted_run(self, call: dict) -> Event:
+    def _interrupted_run(self, call: FunctionCall) -> Event:
         """Reports a run that is in doubt. It has no id, because the result of the next run must not close it."""
-        return Event(author=self.agent.name, content=ModelContent([{"function_call": {"name": call["name"]}}]))
+        return Event(author=self.agent.name, content=ModelContent([{"function_call": {"name": call.name}}]))
 
     async def _start_or_continue(self, *, user_id: str, session_id: str, **request) -> AsyncIterator[Event]:
         session = await self.session_service.get_session(app_name=self.app_name, user_id=user_id, session_id=session_id)
@@ -139,16 +161,29 @@ class _ResumingRunner(Runner):
             stored.append(await self._store_question(session, stored[-1]))
 
         if stored:
+            open_calls = _open_calls(session, stored[0].invocation_id)
+            if unsafe := [call.name for call in open_calls if call.name not in self._tools_safe_to_repeat()]:
+                raise CallInDoubtError(unsafe)
+
             # The first event is the message. The others may have a result or a question that didn't reach the task.
             for event in stored[1:]:
                 yield event
-            for call in _open_approved_calls(session, stored):
-                yield self._interrupted_run(call)
+
+            # ADK 2.17 doesn't report a call again when a reply starts it, so nothing would show that it is repeated.
+            replayed = [call for event in stored for call in event.get_function_calls()]
+            for call in open_calls:
+                if call not in replayed:
+                    yield self._interrupted_run(call)
             request.update(invocation_id=stored[0].invocation_id, new_message=None)
 
         async with aclosing(super().run_async(user_id=user_id, session_id=session_id, **request)) as events:
             async for event in events:
                 yield event
+
+    def _tools_safe_to_repeat(self) -> set[str]:
+        tools = [FunctionTool(tool) if inspect.isroutine(tool) else tool for tool in getattr(self.agent, "tools", [])]
+        marked = [tool for tool in tools if is_safe_to_repeat(tool) or is_safe_to_repeat(getattr(tool, "func", None))]
+        return {tool.name for tool in marked if isinstance(tool, BaseTool)}
 
     async def _store_question(self, session: Session, results: Event) -> Event:
         calls = next(event for event in reversed(session.events) if event.get_function_calls())
@@ -164,22 +199,37 @@ class _ResumingRunner(Runner):
         return await self.session_service.append_event(session, question)
 
 
-def _open_approved_calls(session: Session, events: list[Event]) -> list[dict]:
-    """Returns the calls that the first event has approved, and that have no result in the others.
+def _open_calls(session: Session, invocation_id: str) -> list[FunctionCall]:
+    """Returns the calls of an invocation that may have begun, and have no result. ADK runs them when it resumes."""
+    calls = {}
+    open_calls = {}
 
-    ADK 2.17 doesn't report a call again when its approval starts it, so nothing would show that a crash repeats it.
-    """
-    reply, *later = events
-    approvals = {
-        response.id
-        for response in reply.get_function_responses()
-        if response.name == CONFIRMATION and ToolConfirmation.from_response_dict(response.response).confirmed
-    }
-    returned = {response.id for event in later for response in event.get_function_responses()}
+    for event in session.events:
+        calls.update({call.id: call for call in event.get_function_calls()})
+        if event.invocation_id != invocation_id:
+            continue
 
-    questions = [call for event in session.events for call in event.get_function_calls() if call.id in approvals]
-    approved = [question.args["originalFunctionCall"] for question in questions]
-    return [call for call in approved if call["id"] not in returned]
+        for call in event.get_function_calls():
+            if call.name not in (CONFIRMATION, SIGN_IN):
+                open_calls[call.id] = call
+
+        for response in event.get_function_responses():
+            open_calls.pop(response.id, None)
+            if released := calls.get(_released_call_id(calls.get(response.id), response)):
+                open_calls[released.id] = released
+
+    return list(open_calls.values())
+
+
+def _released_call_id(question: FunctionCall | None, reply: FunctionResponse) -> str | None:
+    """Returns the id of the call that an approval or a sign-in starts. Until then, a placeholder is its result."""
+    if question is None:
+        return None
+    if question.name == SIGN_IN:
+        return question.args["functionCallId"]
+    if question.name == CONFIRMATION and ToolConfirmation.from_response_dict(reply.response).confirmed:
+        return question.args["originalFunctionCall"]["id"]
+    return None
 
 
 def _lacks_question(events: list[Event]) -> bool:

@@ -25,8 +25,8 @@ from starlette.applications import Starlette
 # Remove this line once you have copied resume.py next to this file.
 sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
 
-from resume import Resumable, resume_tasks
-from resume_langgraph import GraphExecutor
+from resume import REPORTED_WORK, Resumable, resume_tasks, safe_to_repeat
+from resume_langgraph import GraphExecutor, reports_all_work
 
 HOST = os.environ.get("HOST", "127.0.0.1")
 PORT = int(os.environ.get("PORT", "8000"))
@@ -44,11 +44,15 @@ ONE_CONNECTION = {"pool_size": 1, "max_overflow": 0, "pool_timeout": None}
 shop = httpx.AsyncClient(timeout=60)
 
 
+# A call that a crash has interrupted runs again only if its tool is marked with safe_to_repeat. These tools are,
+# because the shop drops a repeated key. Don't copy the mark to a tool whose API ignores keys: it could pay twice.
+@safe_to_repeat
 async def ship(order: str) -> dict[str, str]:
     """Ships an order."""
     return await call_shop(order, "shipped")
 
 
+@safe_to_repeat
 async def refund(order: str) -> dict[str, str]:
     """Refunds an order."""
     return await call_shop(order, "refunded")
@@ -92,6 +96,8 @@ async def main() -> None:
             middleware=[HumanInTheLoopMiddleware(interrupt_on={"refund": True})],
             checkpointer=checkpointer,
         )
+        if reports_all_work(graph):
+            card.capabilities.extensions.append(REPORTED_WORK)
 
         handler = DefaultRequestHandler(Resumable(GraphExecutor(graph), tasks), tasks, card)
         server = Starlette(

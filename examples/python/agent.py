@@ -22,7 +22,7 @@ from a2a.types import AgentCapabilities, AgentCard, AgentInterface, AgentSkill, 
 from sqlalchemy.ext.asyncio import create_async_engine
 from starlette.applications import Starlette
 
-from resume import Resumable, resume_tasks
+from resume import Resumable, ToolCalls, resume_tasks, safe_to_repeat
 
 HOST = os.environ.get("HOST", "127.0.0.1")
 PORT = int(os.environ.get("PORT", "8000"))
@@ -31,11 +31,15 @@ DATABASE = os.environ.get("DATABASE", "tasks.db")
 SHOP_URL = os.environ.get("SHOP_URL")
 
 
+# A call that a crash has interrupted runs again only if its tool is marked with safe_to_repeat. These tools are,
+# because the shop drops a repeated key. Don't copy the mark to a tool whose API ignores keys: it could pay twice.
+@safe_to_repeat
 async def refund(order: str, idempotency_key: str) -> str:
     await call_shop(order, "refunded", idempotency_key)
     return f"Order {order} is refunded."
 
 
+@safe_to_repeat
 async def notify_customer(order: str, idempotency_key: str) -> None:
     await call_shop(order, "notified", idempotency_key)
 
@@ -60,7 +64,7 @@ class Shop(AgentExecutor):
         if context.message.message_id == request.message_id:
             await self.ask(updater, order)
         else:
-            await self.carry_out(updater, order, context.message)
+            await self.carry_out(updater, ToolCalls(context, updater), order, context.message)
 
     async def ask(self, updater: TaskUpdater, order: str | None) -> None:
         if order is None:
@@ -68,12 +72,12 @@ class Shop(AgentExecutor):
         else:
             await updater.requires_input(updater.new_agent_message([Part(text=f"Refund order {order}?")]))
 
-    async def carry_out(self, updater: TaskUpdater, order: str, reply: Message) -> None:
+    async def carry_out(self, updater: TaskUpdater, tools: ToolCalls, order: str, reply: Message) -> None:
         # Anything but the word alone is a no, such as "approve" with a condition in a second part.
         if [part.text.strip().lower() for part in reply.parts] == ["approve"]:
             # Each key names the work, so it is the same when the task resumes, and in the new task of a retry.
-            result = await refund(order, idempotency_key=f"refund:order-{order}")
-            await notify_customer(order, idempotency_key=f"notify-refund:order-{order}")
+            result = await tools.call(refund, order, idempotency_key=f"refund:order-{order}")
+            await tools.call(notify_customer, order, idempotency_key=f"notify-refund:order-{order}")
         else:
             result = f"Order {order} isn't refunded: {get_message_text(reply)}"
 

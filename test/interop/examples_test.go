@@ -121,6 +121,7 @@ func startProgram(t *testing.T, interpreter, program, address string, env ...str
 
 	home := t.TempDir()
 	settings := []string{"--chdir=" + home, "HOME=" + home, "HOST=" + host, "PORT=" + port}
+	settings = append(settings, "RESUME_DELAY_SECONDS=0") // for the Python examples; env can override it
 	return harness.StartProcess(t, "env", slices.Concat(settings, env, []string{interpreter, program})...)
 }
 

@@ -89,18 +89,50 @@ func TestPythonExample(t *testing.T) {
 		e.Create(e.job().Build())
 		e.approve("approval")
 
-		e.awaitRefundCalls(1)
+		e.awaitCalls(refundPath, 1)
 		e.killAndRestart()
 
 		e.awaitRefund()
 		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 2)
 	})
 
+	t.Run("a resumed task doesn't repeat a call that has returned", func(t *testing.T) {
+		t.Parallel()
+		e := startPythonExample(t)
+		e.shop.disrupt(notifyPath, 1, neverRespond)
+		e.Create(e.job().Build())
+		e.approve("approval")
+
+		e.awaitCalls(notifyPath, 1)
+		e.killAndRestart()
+
+		e.awaitRefund()
+		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 1)
+	})
+
+	t.Run("a kill in a tool without the mark fails the task, and leaves the call in doubt", func(t *testing.T) {
+		t.Parallel()
+		e := startPythonExample(t)
+		e.shop.disrupt(refundPath, 1, neverRespond)
+		e.Create(e.job().Build())
+		e.approve("approval")
+
+		e.awaitCalls(refundPath, 1)
+		e.program = filepath.Join(harness.Root(t), "test/interop/testdata/unmark_tools.py")
+		e.killAndRestart()
+
+		d := e.AwaitPhase("refund", v1alpha1.PhaseFailed)
+		assert.Equal(t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "refund", InDoubt: 1}})
+		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 1)
+	})
+
 	t.Run("a retry after an error books once", func(t *testing.T) {
 		t.Parallel()
 		e := startPythonExample(t)
 		e.shop.disrupt(notifyPath, 1, respondUnavailable)
-		e.Create(e.job().Retry(1, time.Second).Build())
+		job := e.job().Retry(1, time.Second).Build()
+		job.Spec.SafeToRepeat = true
+		e.Create(job)
 
 		e.approve("approval")
 		e.Await("refund", "to be retried", func(d *v1alpha1.Delegation) bool { return len(d.Status.RetryHistory) == 1 })
@@ -119,7 +151,7 @@ func TestPythonExample(t *testing.T) {
 		e.approve("approval")
 
 		for run := 1; run <= maxRuns; run++ {
-			e.awaitRefundCalls(run)
+			e.awaitCalls(refundPath, run)
 			e.killAndRestart()
 		}
 
@@ -137,8 +169,10 @@ type pythonExample struct {
 	shop     *keyedShop
 	address  string
 	database string
-	agent    *harness.Process
-	relay    *harness.Relay
+	// program is the example, or a program of testdata that alters it.
+	program string
+	agent   *harness.Process
+	relay   *harness.Relay
 }
 
 func startPythonExample(t *testing.T) *pythonExample {
@@ -150,6 +184,7 @@ func startPythonExample(t *testing.T) *pythonExample {
 		shop:     startKeyedShop(t),
 		address:  harness.FreeAddress(t),
 		database: filepath.Join(t.TempDir(), "tasks.db"),
+		program:  filepath.Join(harness.Root(t), pythonExampleDirectory, "agent.py"),
 	}
 	e.relay = harness.StartRelay(t, "http://"+e.address, nil, loseFirst())
 	e.startAgent()
@@ -164,9 +199,9 @@ func startPythonExample(t *testing.T) *pythonExample {
 func (e *pythonExample) startAgent() {
 	e.t.Helper()
 
-	program := filepath.Join(harness.Root(e.t), pythonExampleDirectory, "agent.py")
-	e.agent = startProgram(e.t, pythonOf(e.t, pythonExampleDirectory), program, e.address,
-		"PUBLIC_URL="+e.relay.URL, "DATABASE="+e.database, "SHOP_URL="+e.shop.url)
+	example := filepath.Join(harness.Root(e.t), pythonExampleDirectory, "agent.py")
+	e.agent = startProgram(e.t, pythonOf(e.t, pythonExampleDirectory), e.program, e.address,
+		"AGENT="+example, "PUBLIC_URL="+e.relay.URL, "DATABASE="+e.database, "SHOP_URL="+e.shop.url)
 }
 
 func (e *pythonExample) awaitListening() {
@@ -191,10 +226,10 @@ func (e *pythonExample) approve(id string) {
 	e.Create(e.Reply(id, "refund", "approve").MessageID(id).Build())
 }
 
-func (e *pythonExample) awaitRefundCalls(want int) {
+func (e *pythonExample) awaitCalls(path string, want int) {
 	e.t.Helper()
-	harness.Eventually(e.t, harness.Patience, fmt.Sprintf("refund call %d", want), func(context.Context) (bool, string) {
-		got := e.shop.callsTo(refundPath)
+	harness.Eventually(e.t, harness.Patience, fmt.Sprintf("call %d of %s", want, path), func(context.Context) (bool, string) {
+		got := e.shop.callsTo(path)
 		return got >= want, fmt.Sprintf("%d calls", got)
 	})
 }
