@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -72,6 +73,21 @@ func TestPythonAdaptersAfterACrash(t *testing.T) {
 			d := s.AwaitPhase("settle", v1alpha1.PhaseCanceled)
 			assert.Equal(s.t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", InDoubt: 1}})
 			assert.Same(s.t, "ship calls after the restart", s.shop.callsTo(shipLampPath), 0)
+		},
+		"a job that is canceled during an outage shows the calls that have returned": func(s *settlement) {
+			s.model.heldCall.Store(2)
+			s.start(s.program())
+			s.awaitMoment("the shipment's result", func() bool {
+				id := s.Get("settle").Status.TaskID
+				return id != "" && strings.Contains(s.taskAtAgent(id), "shipped")
+			})
+			s.agent.Kill()
+
+			s.Plugin("", "cancel", "settle")
+			s.startAgent(s.program(), longResumeDelay)
+
+			d := s.AwaitPhase("settle", v1alpha1.PhaseCanceled)
+			assert.Equal(s.t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", Succeeded: 1}})
 		},
 		"a task whose reply is stored is working until it resumes": func(s *settlement) {
 			s.start(s.wrapper("kill_after_reply.py"))
