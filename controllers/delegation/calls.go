@@ -25,6 +25,12 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 	if err := r.acquireForCall(rc, call); err != nil {
 		return err
 	}
+
+	secrets, err := r.loadSecrets(ctx, rc)
+	if err != nil {
+		return err
+	}
+
 	if err := r.confirmDecision(ctx, rc, call); err != nil {
 		return err
 	}
@@ -32,7 +38,7 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 		return err
 	}
 
-	result, err := r.callAgent(ctx, rc, call)
+	result, err := r.callAgent(ctx, rc, call, secrets)
 	if err != nil {
 		return err
 	}
@@ -53,13 +59,16 @@ func (r *Reconciler) performCall(ctx context.Context, rc *reconciliation, call o
 	return r.refreshClaimingReply(ctx, rc)
 }
 
-func (r *Reconciler) callAgent(ctx context.Context, rc *reconciliation, call outbox.Call) (*outbox.CallResult, error) {
+func (r *Reconciler) callAgent(
+	ctx context.Context, rc *reconciliation, call outbox.Call, secrets []string,
+) (*outbox.CallResult, error) {
 	rc.permits.hasCalled = true
 
 	options := agentclient.CallOptions{
 		Reservation:  rc.permits.responseMemory(&r.responseMemory, rc.delegation),
 		RateLimit:    rc.rateLimit(),
 		Confidential: rc.hasConfidentialErrors(call.Operation),
+		Secrets:      secrets,
 	}
 	if rc.agent.HasSessions {
 		options.Session = record.Read(rc.delegation).Session(rc.related.Targets)
@@ -138,6 +147,7 @@ func (r *Reconciler) callIdempotent(
 
 	switch call.Operation {
 	case wire.Ping:
+		options.Secrets = nil // other Delegations share the result
 		return rc.agent.Ping(ctx, options)
 	case wire.CheckCard:
 		return rc.agent.CheckCard(ctx, options)

@@ -29,6 +29,8 @@ type inputReader struct {
 	credentials *auth.Provider
 	results     *results.Reader
 	delegation  *v1alpha1.Delegation
+	// secrets receives the values that are read from Secrets.
+	secrets *secretMemory
 
 	// objects caches the referenced keys of ConfigMaps and Secrets, by kind/name.
 	objects map[string]auth.Object
@@ -53,13 +55,16 @@ func newInputError(reason v1alpha1.Reason, summary, format string, args ...any) 
 	return err
 }
 
-func (r *Reconciler) newInputReader(d *v1alpha1.Delegation) *inputReader {
+func (r *Reconciler) newInputReader(rc *reconciliation) *inputReader {
+	d := rc.delegation
+
 	return &inputReader{
 		client:      r.Client,
 		apiReader:   r.APIReader,
 		credentials: r.Agents.Credentials,
 		results:     results.NewReader(r.APIReader, r.Bucket, d.Namespace),
 		delegation:  d,
+		secrets:     r.secretMemoryOf(rc),
 		objects:     map[string]auth.Object{},
 		sources:     map[string]*v1alpha1.DelegationStatus{},
 	}
@@ -97,6 +102,10 @@ func (in *inputReader) readKey(ctx context.Context, kind string, ref *v1alpha1.K
 		return message.Value{}, newInputError(v1alpha1.ReasonObjectNotFound, "key "+ref.Key+" not found",
 			"key not found: %q is not in %s %q of namespace %s. Add it so that the message can be sent",
 			ref.Key, kind, ref.Name, namespace)
+	}
+
+	if kind == auth.KindSecret {
+		in.secrets.remember(*ref, secretValue(content))
 	}
 
 	return message.Value{Content: content, DigestKey: []byte(object.SecretUID)}, nil

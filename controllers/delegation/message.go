@@ -14,7 +14,9 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
@@ -85,7 +87,7 @@ func (r *Reconciler) buildMessage(ctx context.Context, rc *reconciliation, step 
 func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMessage, error) {
 	d := rc.delegation
 	envelope := rc.envelope()
-	inputs := r.newInputReader(d)
+	inputs := r.newInputReader(rc)
 
 	spec, err := inputs.specToSend(ctx, rc.agent.Lookup)
 	misfit := explainBuildError(err)
@@ -108,6 +110,14 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 		return nil, newInputError(v1alpha1.ReasonInvalidSpec, "expectation too large", "%v", err)
 	}
 
+	secrets, err := r.loadSecrets(ctx, rc)
+	if err != nil {
+		return nil, err
+	}
+	if len(secrets) > 0 {
+		built.Content.Text = digestRedactedText(built.Request.Message, secrets)
+	}
+
 	// Without its question, a reply may be sent only if that repeats the body of an earlier attempt.
 	if misfit != nil && !wasAttempted(d, built.Digest) {
 		body := outbox.Body{Problem: misfit, Content: built.Content}
@@ -126,6 +136,17 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 		request: built.Request,
 		bytes:   cache.InlineBytes(&spec) + built.InputBytes,
 	}, nil
+}
+
+// digestRedactedText returns the digest of a message's text as a task's history shows it, once secrets are redacted.
+// With the digest of the real text, the message's own task would seem to belong to another message.
+func digestRedactedText(sent *a2a.Message, secrets []string) string {
+	var texts []string
+	for _, part := range sent.Parts {
+		texts = append(texts, agentclient.Redact(part.Text(), secrets))
+	}
+
+	return wire.DigestText(texts)
 }
 
 func wasAttempted(d *v1alpha1.Delegation, bodyDigest string) bool {

@@ -47,6 +47,8 @@ type delegationState struct {
 	sending atomic.Bool
 	// excluded is true if the namespace may no longer use the agent.
 	excluded atomic.Bool
+	// secrets are the values to redact from the agent's responses. A job's replies use them too.
+	secrets secretMemory
 }
 
 // ensureState returns the state of a Delegation, and creates it if needed.
@@ -91,7 +93,7 @@ func (r *Reconciler) dropStateLocked(name types.NamespacedName) {
 	delete(r.states, name)
 }
 
-// sharedState returns the state of any Delegation, or nil if there is none. The caller may use only its atomic fields.
+// sharedState returns the state of any Delegation, or nil if there is none. The caller may use only its shared fields.
 func (r *Reconciler) sharedState(name types.NamespacedName, uid types.UID) *delegationState {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -95,6 +95,9 @@ type CallOptions struct {
 	// agent's error text is then cut at its first bracket.
 	Confidential bool
 
+	// Secrets are redacted from responses like credentials. They are values that messages have taken from Secrets.
+	Secrets []string
+
 	// Reservation is acquired before a large response is read. If nil, only the size of each response is limited.
 	Reservation *Reservation
 

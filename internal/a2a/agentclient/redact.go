@@ -110,7 +110,7 @@ var urlPattern = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://[^\s"'<>]+`)
 // removeSecrets returns the beginning of an error text, without secrets and without the private parts of URLs.
 func removeSecrets(text string, secrets []string) string {
 	var replacements []string
-	for _, secret := range secrets {
+	for _, secret := range longestFirst(secrets) {
 		replacements = append(replacements, secret, redacted)
 	}
 

@@ -18,8 +18,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// Agents echo the credentials that they receive, and their responses are visible to users who may not read those
-// credentials. This file removes accidental echoes. It can't stop an agent that disguises one on purpose.
+// Agents echo the credentials and the values from Secrets that they receive, and their responses are visible to users
+// who may not read those. This file removes accidental echoes. It can't stop an agent that disguises one on purpose.
 
 const (
 	// redacted replaces a credential.
@@ -128,6 +128,25 @@ func (h *SecretHistory) list(minLength int) []string {
 	return texts
 }
 
+// secrets returns the agent's credentials and the caller's secrets that have at least minLength bytes.
+func (c *Client) secrets(minLength int) []string {
+	return append(c.config.History.list(minLength), withMinLength(c.options.Secrets, minLength)...)
+}
+
+func withMinLength(secrets []string, minLength int) []string {
+	return slices.DeleteFunc(slices.Clone(secrets), func(secret string) bool { return len(secret) < minLength })
+}
+
+// Redact returns a text as it appears in a response to a call with the given CallOptions.Secrets.
+func Redact(text string, secrets []string) string {
+	return replaceSecrets(text, longestFirst(withMinLength(secrets, minSecret)))
+}
+
+// longestFirst returns the order of replacement in which nothing is left of a secret that contains another.
+func longestFirst(secrets []string) []string {
+	return slices.SortedFunc(slices.Values(secrets), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+}
+
 // protocolMembers are never redacted. With a changed id the operator would miss a task, and send its message again.
 var protocolMembers = []string{"id", "taskid", "contextid", "messageid", "nextpagetoken"}
 
@@ -147,8 +166,7 @@ func redactJSON(text string, secrets, keptMembers []string) string {
 		return text
 	}
 
-	// Longest first, so that nothing is left of a secret that contains another.
-	secrets = slices.SortedFunc(slices.Values(secrets), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	secrets = longestFirst(secrets)
 
 	var (
 		out         strings.Builder
@@ -269,19 +287,9 @@ func mayContain(text string, secrets []string) bool {
 // parts are joined later.
 func maskAcrossParts(result *wire.Result, secrets []string) {
 	textsByKind := map[wire.PartKind][][]byte{}
-	collect := func(parts []wire.ArtifactPart) {
-		for _, part := range parts {
-			if part.Text && part.Filename == "" {
-				textsByKind[part.Kind] = append(textsByKind[part.Kind], part.Content)
-			}
-		}
-	}
-
-	collect(result.DirectMessageParts)
-	if task := result.Task; task != nil {
-		collect(task.MessageParts)
-		for _, artifact := range task.Artifacts {
-			collect(artifact.Parts)
+	for _, part := range allParts(result) {
+		if part.Text && part.Filename == "" {
+			textsByKind[part.Kind] = append(textsByKind[part.Kind], part.Content)
 		}
 	}
 
@@ -294,6 +302,32 @@ func maskAcrossParts(result *wire.Result, secrets []string) {
 	if result.Task != nil {
 		decode.RefreshPreview(result.Task)
 	}
+}
+
+// maskInFiles overwrites secrets in the decoded parts. A file is encoded in base64 on the wire, which hides them there.
+func maskInFiles(result *wire.Result, secrets []string) {
+	for _, part := range allParts(result) {
+		for _, secret := range secrets {
+			if bytes.Contains(part.Content, []byte(secret)) {
+				maskJoined([][]byte{part.Content}, []string{secret})
+			}
+		}
+	}
+}
+
+// allParts returns the parts of the direct message, of the status message and of the artifacts, which share their
+// content with the result.
+func allParts(result *wire.Result) []wire.ArtifactPart {
+	parts := slices.Clone(result.DirectMessageParts)
+	if result.Task == nil {
+		return parts
+	}
+
+	parts = append(parts, result.Task.MessageParts...)
+	for _, artifact := range result.Task.Artifacts {
+		parts = append(parts, artifact.Parts...)
+	}
+	return parts
 }
 
 // maskJoined overwrites, in place, the secrets in the concatenation of texts with asterisks.

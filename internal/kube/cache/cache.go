@@ -104,11 +104,30 @@ func decodeAllFields(data []byte) (runtime.Object, error) {
 
 // skipLargeFields avoids decoding the large fields that stripFinished would drop.
 var skipLargeFields = json.JoinOptions(streamlist.Lenient, json.WithUnmarshalers(json.JoinUnmarshalers(
-	skip[v1alpha1.MessageTemplate](),
+	json.UnmarshalFromFunc(decodeSources),
 	skip[[]v1alpha1.ArtifactStatus](),
 	skip[[]metav1.ManagedFieldsEntry](),
 )))
 
 func skip[T any]() *json.Unmarshalers {
 	return json.UnmarshalFromFunc(func(in *jsontext.Decoder, _ *T) error { return in.SkipValue() })
+}
+
+// decodeSources decodes only the valueFrom fields of a message.
+func decodeSources(in *jsontext.Decoder, message *v1alpha1.MessageTemplate) error {
+	var sources struct {
+		Parts []struct {
+			ValueFrom *v1alpha1.ValueSource `json:"valueFrom"`
+		} `json:"parts"`
+	}
+	if err := json.UnmarshalDecode(in, &sources); err != nil {
+		return err
+	}
+
+	for _, part := range sources.Parts {
+		if part.ValueFrom != nil {
+			message.Parts = append(message.Parts, v1alpha1.Part{ValueFrom: part.ValueFrom})
+		}
+	}
+	return nil
 }

@@ -53,7 +53,7 @@ func TrimDelegation(in any) (any, error) {
 		return in, nil
 	}
 	if len(d.Spec.Message.Parts) == 0 {
-		// The API server requires parts, so this Delegation is already stripped.
+		// The API server requires parts, so this Delegation is already stripped. Stripping any other again is harmless.
 		return d, nil
 	}
 	if record.IsDone(d) {
