@@ -46,6 +46,9 @@ type options struct {
 	jwksFile  string
 	clientCA  string
 	keyFile   string
+
+	// namespaces has the values of --namespaces. Config.Namespaces is derived from it.
+	namespaces []string
 }
 
 // parse reads the command line. It returns flag.ErrHelp after writing the help to stderr.
@@ -121,6 +124,8 @@ func (o *options) addPrincipalFlags(f *flag.FlagSet) {
 	f.StringVar(&o.clientCA, "client-ca", "", "mtls: CA file for the clients' certificates")
 	f.StringVar(&o.PrincipalHeader, "principal-header", "", "header: the header in which a trusted proxy names the sender")
 	f.StringVar(&o.keyFile, "principal-key-file", "", "credential: file with a permanent key, shared by all replicas")
+	f.Func("namespaces", "comma-separated namespaces whose RemoteAgents the operator may call for, or * for all; "+
+		"repeatable (default: the pod's namespace, or all outside Kubernetes)", o.addNamespaces)
 	f.Func("trusted-proxies", "comma-separated CIDRs that may set X-Forwarded-* and --principal-header",
 		o.addTrustedProxies)
 }

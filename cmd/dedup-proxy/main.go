@@ -54,6 +54,14 @@ func run(ctx context.Context, args []string, stderr io.Writer) error {
 	}
 	slog.SetDefault(slog.New(slog.NewJSONHandler(stderr, &slog.HandlerOptions{Level: o.logLevel})))
 
+	o.Namespaces, err = o.servedNamespaces(os.Getenv, os.DirFS("/"))
+	if err != nil {
+		return err
+	}
+	if o.Namespaces != nil {
+		slog.Info("Serving only the RemoteAgents of some namespaces", "namespaces", o.Namespaces)
+	}
+
 	o.Principal, err = o.newPrincipalFunc(ctx)
 	if err != nil {
 		return err

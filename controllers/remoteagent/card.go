@@ -91,7 +91,7 @@ func (r *Reconciler) fetchCard(
 	ctx, cancel := options.RateLimit.WithTimeout(ctx, cardTimeout)
 	defer cancel()
 
-	network := r.Agents.Network(creds.TLS)
+	network := r.Agents.Network(agent, creds.TLS)
 	if agent.Spec.Verification == nil {
 		return agentclient.FetchCard(ctx, network, agent, creds, options)
 	}
@@ -189,7 +189,11 @@ func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 	if errors.Is(err, agentclient.ErrCardRefused) {
 		// The text of this error ends with the remedy, which should stay last.
 		message := strings.TrimSuffix(err.Error(), "; "+errKeyWithdrawn.Error())
-		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Summary: "credentials refused", Message: message}
+		summary := "credentials refused"
+		if errors.Is(err, egress.ErrNamespaceRefused) {
+			summary = "namespace not served"
+		}
+		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Summary: summary, Message: message}
 	}
 
 	problem := &record.Report{

@@ -32,7 +32,7 @@ func (a *Agent) readPromise(ctx context.Context, options agentclient.CallOptions
 	}
 
 	cardOptions := agentclient.CardOptions{History: &a.state.secrets, RateLimit: options.RateLimit}
-	card, err := agentclient.FetchCard(ctx, a.pool.Network(creds.TLS), a.remoteAgent, creds, cardOptions)
+	card, err := agentclient.FetchCard(ctx, a.pool.Network(a.remoteAgent, creds.TLS), a.remoteAgent, creds, cardOptions)
 	if err != nil {
 		return agentclient.ClassifyCardError(ctx, err)
 	}

@@ -76,7 +76,7 @@ func (a *Agent) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent) (*agent
 	}
 
 	created, err := agentclient.New(agentclient.Config{
-		Network:        a.pool.Network(creds.TLS),
+		Network:        a.pool.Network(ra, creds.TLS),
 		Interface:      *ra.Status.Endpoint,
 		Authorize:      creds.Authorize,
 		Renew:          creds.Renew,
@@ -105,9 +105,9 @@ func cardOf(ra *v1alpha1.RemoteAgent) v1alpha1.CardStatus {
 	return ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{})
 }
 
-// Network returns a network that connects only where the egress policy allows.
-func (p *Pool) Network(tlsConfig *tls.Config) agentclient.Network {
-	return agentclient.Network{DialContext: p.Egress.DialContext, TLS: tlsConfig}
+// Network returns the network for a RemoteAgent's requests. It connects only where the egress policy allows.
+func (p *Pool) Network(ra *v1alpha1.RemoteAgent, tlsConfig *tls.Config) agentclient.Network {
+	return agentclient.Network{DialContext: p.Egress.DialContext, TLS: tlsConfig, Namespace: ra.Namespace}
 }
 
 func (s *agentState) currentClient() *cachedClient {

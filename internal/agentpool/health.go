@@ -219,12 +219,20 @@ func (h *Health) observeRefusal(writer conditions.Writer, operation wire.Operati
 		return
 	}
 
-	message := "credentials refused by the agent. Correct spec.authentication or its Secret"
-	if result.Code == wire.CodeForbidden {
-		message = "forbidden (403): the agent requires other credentials, or a gateway blocks the request. " +
+	writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed,
+		refusalMessage(result.Code))
+}
+
+func refusalMessage(code wire.Code) string {
+	switch code {
+	case wire.CodeNamespaceNotServed:
+		return wire.NamespaceNotServed
+	case wire.CodeForbidden:
+		return "forbidden (403): the agent requires other credentials, or a gateway blocks the request. " +
 			"Check spec.authentication and the gateway's rules"
+	default:
+		return "credentials refused by the agent. Correct spec.authentication or its Secret"
 	}
-	writer.Set(v1alpha1.ConditionAuthenticated, metav1.ConditionFalse, v1alpha1.ReasonAuthenticationFailed, message)
 }
 
 func (h *Health) markFailed(

@@ -44,7 +44,7 @@ func (p *plugin) connectToAgent(
 	}
 
 	return agentclient.New(agentclient.Config{
-		Network:       agentclient.Network{TLS: creds.TLS, DialContext: routes.Dial},
+		Network:       agentclient.Network{TLS: creds.TLS, DialContext: routes.Dial, Namespace: ra.Namespace},
 		Interface:     *ra.Status.Endpoint,
 		Authorize:     creds.Authorize,
 		Renew:         creds.Renew,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -60,6 +61,9 @@ type Config struct {
 	// MaxResponse is the maximum size of a buffered response, in bytes.
 	MaxResponse int64
 
+	// Namespaces are those for whose RemoteAgents the operator may call. If there are none, it may call for any.
+	Namespaces []string
+
 	// TrustedProxies are the peers that may set X-Forwarded-* and PrincipalHeader.
 	TrustedProxies []netip.Prefix
 	// PrincipalHeader is the header in which a trusted proxy identifies the sender, if any.
@@ -70,4 +74,15 @@ type Config struct {
 func (c *Config) IsTrusted(r *http.Request) bool {
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // no prefix contains an invalid address
 	return slices.ContainsFunc(c.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(peer.Addr().Unmap()) })
+}
+
+// servesNamespace reports whether a request is made for one of the Namespaces. A request that names none isn't the
+// operator's. Its client could name any, so only a NetworkPolicy or credentials can keep that client out.
+func (c *Config) servesNamespace(r *http.Request) bool {
+	digest := r.Header.Get(egress.NamespaceHeader)
+	if digest == "" || len(c.Namespaces) == 0 {
+		return true
+	}
+
+	return slices.ContainsFunc(c.Namespaces, func(name string) bool { return egress.NamespaceDigest(name) == digest })
 }

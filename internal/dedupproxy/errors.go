@@ -74,6 +74,12 @@ var (
 		reason: "PRINCIPAL_REQUIRED",
 		text:   "send valid credentials",
 	}
+	errNamespace = &proxyError{
+		status: http.StatusForbidden,
+		class:  a2a.ErrUnauthorized,
+		reason: "NAMESPACE_NOT_SERVED",
+		text:   "the RemoteAgent's namespace isn't among the proxy's --namespaces",
+	}
 )
 
 // Errors that the deduplication extension defines.
@@ -145,11 +151,13 @@ var rpcCodes = map[error]int{
 	a2a.ErrInvalidParams:   -32602,
 	a2a.ErrServerError:     -32000,
 	a2a.ErrUnauthenticated: -31401,
+	a2a.ErrUnauthorized:    -31403,
 }
 
 // statusNames maps HTTP statuses to google.rpc.Code names. All others are INVALID_ARGUMENT.
 var statusNames = map[int]string{
 	http.StatusUnauthorized:       "UNAUTHENTICATED",
+	http.StatusForbidden:          "PERMISSION_DENIED",
 	http.StatusConflict:           "ABORTED",
 	http.StatusTooManyRequests:    "RESOURCE_EXHAUSTED",
 	http.StatusBadGateway:         "UNAVAILABLE",

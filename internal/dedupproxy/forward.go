@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
-	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/sse"
@@ -135,7 +134,7 @@ func (c *call) roundTrip(ctx context.Context) (*response, verdict, error) {
 	if err != nil {
 		return nil, verdict{}, err
 	}
-	return resp, c.classify(resp.status, resp.body), nil
+	return resp, c.confirmRefusal(ctx, resp, c.classify(resp)), nil
 }
 
 // withoutKeepAlive returns a transport that is safe for messages. A pooled connection isn't: if the agent closes it
@@ -164,7 +163,7 @@ func (c *call) readStreamHead(ctx context.Context, stream io.Reader) (string, ve
 		// VoltAgent begins its data with a record separator (RFC 7464).
 		event = strings.TrimLeft(event, " \x1E")
 
-		v := c.classify(http.StatusOK, event)
+		v := c.classify(&response{status: http.StatusOK, body: event})
 		if v.Outcome != wire.Ambiguous || hasError(event) {
 			c.trimResponseMemory(head.Len())
 			return head.String(), v, nil
@@ -193,21 +192,36 @@ func (c *call) drainOnClose(ctx context.Context, cancel context.CancelCauseFunc,
 }
 
 // classify returns the verdict on a response body or a stream event.
-func (c *call) classify(status int, body string) verdict {
-	result, reply := agentclient.ClassifyForwarded(c.messageID, c.rpcID, c.legacy, status, body)
-
-	// VoltAgent reports any SyntaxError during its work as a ParseError. After a real one, it wouldn't know the id.
-	legacyParseError := c.legacy && result.Code == "ParseError"
-	if legacyParseError && gjson.Get(body, "id").Type != gjson.Null {
-		result.Outcome = wire.Ambiguous
-	}
+func (c *call) classify(resp *response) verdict {
+	result, reply := agentclient.ClassifyForwarded(c.messageID, c.rpcID, c.legacy, resp.status, resp.header, resp.body)
 
 	v := verdict{Result: result, binding: dedup.Outcome{Message: []byte(reply)}}
 	if result.Task != nil {
 		v.binding = dedup.Outcome{TaskID: a2a.TaskID(result.Task.ID)}
 	}
 	if result.Outcome == wire.Ambiguous {
-		v.failure = parseAgentError(body)
+		v.failure = parseAgentError(resp.body)
+	}
+	return v
+}
+
+// confirmRefusal returns v, unless the agent may have raised the refusal in resp after its work. To find out, it pings
+// the agent with the sender's credentials.
+func (c *call) confirmRefusal(ctx context.Context, resp *response, v verdict) verdict {
+	// After InProgress, the message stays in the table anyway.
+	if !v.Unconfirmed || v.Outcome == wire.InProgress {
+		return v
+	}
+
+	client, err := c.newAgentClient(func(*response) {})
+	if err != nil {
+		return verdict{}
+	}
+	defer client.Close()
+
+	v.Result = client.ConfirmRefusal(ctx, v.Result)
+	if v.Outcome == wire.Ambiguous {
+		v.failure = parseAgentError(resp.body)
 	}
 	return v
 }

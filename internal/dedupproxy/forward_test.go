@@ -31,7 +31,7 @@ func TestMessageThatAgentRefusesWithStatusIsForgotten(t *testing.T) {
 			forEachOperation(t, func(t *testing.T, op operation) {
 				agent := startAgent(t, func(e *exchange) {
 					if e.messageNumber == 1 {
-						e.respond(status, "no")
+						e.respond(status, "")
 					}
 				})
 				proxy := startProxy(t, agent.url, withoutLookup)
@@ -86,16 +86,14 @@ func TestInternalErrorKeepsMessageInDoubtDespiteStatus(t *testing.T) {
 	for _, status := range []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests} {
 		t.Run(http.StatusText(status), func(t *testing.T) {
 			forEachOperation(t, func(t *testing.T, op operation) {
-				gatewayError := `{"id":7,"error":{"code":-32000}}`
 				internalError := `{"id":7,"error":{"code":-32603}}`
 				if !op.isJSONRPC() {
-					gatewayError = fmt.Sprintf(`{"error":{"code":%d}}`, status)
 					internalError = `{"error":{"details":[` + errorInfo + `]}}`
 				}
 				agent := startAgent(t, func(e *exchange) {
 					switch e.messageNumber {
 					case 1:
-						e.respond(status, gatewayError)
+						e.respond(status, "")
 					case 2:
 						e.execute()
 						e.respond(status, internalError)

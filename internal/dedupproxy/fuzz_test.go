@@ -138,18 +138,18 @@ var classifiedResponses = map[string]struct {
 		body:      `{"id":1,"error":{"code":-32603}}`,
 		want:      wire.Ambiguous,
 	},
-	"a parse error without an id is a refusal": {
+	"a parse error proves nothing, even without an id": {
 		requestID: `1`,
 		status:    http.StatusOK,
 		body:      `{"id":null,"error":{"code":-32700}}`,
-		want:      wire.Refused,
+		want:      wire.Ambiguous,
 	},
 }
 
 func TestResponseProvesOutcomeOnlyOfItsOwnRequest(t *testing.T) {
 	for name, tc := range classifiedResponses {
 		t.Run(name, func(t *testing.T) {
-			got := newSendCall(tc.requestID).classify(tc.status, tc.body)
+			got := newSendCall(tc.requestID).classify(&response{status: tc.status, body: tc.body})
 
 			if got.Outcome != tc.want {
 				t.Errorf("the outcome is %s, want %s", got.Outcome, tc.want)
@@ -165,7 +165,7 @@ func FuzzProof(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, requestID string, status int, body string) {
-		got := newSendCall(requestID).classify(status, body)
+		got := newSendCall(requestID).classify(&response{status: status, body: body})
 
 		accepted := got.Outcome == wire.Accepted
 		replayable := got.binding.TaskID != "" || json.Valid(got.binding.Message)

@@ -9,6 +9,8 @@
 // Everything else passes through unchanged. The proxy works on raw JSON, which preserves unknown members.
 //
 // As a sidecar, the proxy also keeps a terminating agent running until clients have fetched its results.
+//
+// The proxy refuses the operator's calls for the RemoteAgents of namespaces that it doesn't serve.
 package dedupproxy
 
 import (
@@ -24,6 +26,7 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -78,7 +81,13 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer c.releaseMemory()
 	defer c.endSend()
 
-	if err := c.read(w); err != nil {
+	// The refusal of a namespace takes precedence, but needs the request's binding and JSON-RPC id.
+	err := c.read(w)
+	if !p.servesNamespace(r) {
+		w.Header().Set(egress.NamespaceRefusedHeader, "true")
+		err = errNamespace
+	}
+	if err != nil {
 		c.writeError(w, r, err)
 		return
 	}

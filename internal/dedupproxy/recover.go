@@ -133,20 +133,11 @@ func (c *call) leaveInDoubt(err *proxyError, lookup wire.Result) error {
 // lookUpTask searches the agent for the message's task, with the client's credentials. If the agent asks for different
 // credentials, challenge is its response.
 func (c *call) lookUpTask(ctx context.Context) (lookup wire.Result, challenge *response) {
-	asClient := roundTripFunc(func(r *http.Request) (*http.Response, error) {
-		body, _ := io.ReadAll(r.Body) // reading from memory can't fail
-		resp, err := c.callAgent(ctx, r.Method, r.URL.String(), string(body))
-		if err != nil {
-			return nil, err
-		}
-
+	client, err := c.newAgentClient(func(resp *response) {
 		if resp.isChallenge() {
 			challenge = resp
 		}
-		return resp.toHTTP(), nil
 	})
-
-	client, err := agentclient.New(agentclient.Config{Interface: c.agentInterface(), Transport: asClient})
 	if err != nil {
 		return wire.Result{Outcome: wire.Refused, Code: err.Error()}, nil
 	}
@@ -168,6 +159,22 @@ func (c *call) lookUpTask(ctx context.Context) (lookup wire.Result, challenge *r
 		return wire.Result{Outcome: wire.Refused, Code: "SeveralTasksHaveMessage"}, nil
 	}
 	return lookup, challenge
+}
+
+// newAgentClient returns a client for read-only calls with the sender's credentials. observe sees each response.
+func (c *call) newAgentClient(observe func(*response)) (*agentclient.Client, error) {
+	asSender := roundTripFunc(func(r *http.Request) (*http.Response, error) {
+		body, _ := io.ReadAll(r.Body) // reading from memory can't fail
+		resp, err := c.callAgent(r.Context(), r.Method, r.URL.String(), string(body))
+		if err != nil {
+			return nil, err
+		}
+
+		observe(resp)
+		return resp.toHTTP(), nil
+	})
+
+	return agentclient.New(agentclient.Config{Interface: c.agentInterface(), Transport: asSender})
 }
 
 // agentInterface returns the interface to which the message is addressed.

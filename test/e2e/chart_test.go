@@ -36,6 +36,8 @@ func TestChartInPods(t *testing.T) {
 		{"rollout of an agent with its sidecar loses and repeats no work", testSidecarRollout},
 		{"eviction of an agent with its sidecar loses and repeats no work", testSidecarEviction},
 		{"idle agent with its sidecar stops promptly", testIdleSidecar},
+		{"sidecar refuses a neighbor", testSidecarRefusesNeighbor},
+		{"sidecar without its flag refuses a neighbor", testSidecarWithoutFlagRefusesNeighbor},
 		{"guide deploys an agent with its sidecar", testSidecarGuide},
 		{"guide deploys the Python agent", testPythonAgentGuide},
 		{"hostile tenant and agent stop no other tenant", testHostileInputs},

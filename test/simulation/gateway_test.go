@@ -34,6 +34,8 @@ type gateway struct {
 	retryAfter string
 	// refusesOnlyMessages limits that outage to SendMessage.
 	refusesOnlyMessages bool
+	// explainsOutage gives these responses a body of plain text.
+	explainsOutage bool
 	// fails selects the calls that get a 500 instead of reaching the agent. It may be nil.
 	fails func(call) bool
 	// page is what some calls get instead of reaching the agent.
@@ -49,6 +51,8 @@ type gateway struct {
 	losesTrack func(messageID string) bool
 	// replacesResponse is the status with which the gateway responds to the next message, after it has forwarded it.
 	replacesResponse int
+	// raises is the status that the agent's own code raises for the next message, after it has acted on it.
+	raises int
 	// drainsUntil is until when the gateway refuses new jobs, as a proxy does before its agent restarts.
 	drainsUntil time.Time
 }
@@ -96,6 +100,10 @@ type gatewayResponse struct {
 	lost       loss
 	// isPage is true if the body is HTML.
 	isPage bool
+	// hasText is true if the body is plain text.
+	hasText bool
+	// isRaised is true if the status comes from the agent's own code.
+	isRaised bool
 }
 
 // field returns the value at a path in the JSON-RPC response.
@@ -107,7 +115,7 @@ func (r gatewayResponse) isError() bool {
 
 // isInconclusive reports whether the response leaves open what the agent has done.
 func (r gatewayResponse) isInconclusive() bool {
-	if r.status >= http.StatusInternalServerError || r.isLoginPage() {
+	if r.status >= http.StatusInternalServerError || r.isLoginPage() || r.isRaised {
 		return true
 	}
 
@@ -269,6 +277,10 @@ func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response 
 		_, _ = fmt.Fprint(out, "<html>Please sign in.</html>")
 		return
 	}
+	if response.hasText {
+		http.Error(out, "that didn't work", response.status)
+		return
+	}
 	if response.member == "" {
 		out.WriteHeader(response.status)
 		return
@@ -332,7 +344,7 @@ func (a *agent) forward(c call, lost loss) gatewayResponse {
 	case g.refusesConnections():
 		return gatewayResponse{lost: requestLost} // the connection was already open
 	case g.isDownFor(c) || lost == requestLost:
-		return gatewayResponse{status: g.status, lost: lost}
+		return gatewayResponse{status: g.status, hasText: g.explainsOutage, lost: lost}
 	case g.page.intercepts(c):
 		return gatewayResponse{status: g.page.status, isPage: true, lost: lost}
 	case g.fails != nil && g.fails(c):
@@ -363,6 +375,11 @@ func (a *agent) relay(c call, lost loss) gatewayResponse {
 		replaced := gatewayResponse{status: g.replacesResponse, lost: lost}
 		g.replacesResponse = 0
 		return replaced
+	}
+	if c.isMessage() && g.raises != 0 {
+		raised := gatewayResponse{status: g.raises, hasText: true, isRaised: true, lost: lost}
+		g.raises = 0
+		return raised
 	}
 	return gatewayResponse{status: http.StatusOK, member: member, lost: lost}
 }

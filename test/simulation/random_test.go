@@ -266,6 +266,7 @@ func (w *world) planStorm(d dice, agents []*agent) {
 		if d.chance(50) {
 			w.planOutage(d, a)
 		}
+		w.planRaise(a)
 	}
 
 	if hasRival {

@@ -86,6 +86,7 @@ func allScenarios() map[string]func(*world) {
 		siblingScenarios,
 		slowScenarios,
 		summaryScenarios,
+		raiseScenarios(),
 		toolScenarios(),
 		contradictionScenarios(),
 		verdictScenarios(),

@@ -31,6 +31,12 @@
     - --drain-tasks=4m
     - --metrics-bind-address=:9090
     - --health-probe-bind-address=:8081
+    # The manager calls for every namespace. Serve only the RemoteAgents of these, separated by commas.
+    - --namespaces=$(POD_NAMESPACE)
+    env:
+    - name: POD_NAMESPACE
+      valueFrom:
+        fieldRef: {fieldPath: metadata.namespace}
     ports:
     - {name: a2a, containerPort: 8080}
     - {name: metrics, containerPort: 9090}

@@ -1,5 +1,5 @@
-# Any caller that reaches the agent can approve, so admit only the manager. That isn't enough in a shared cluster,
-# because the manager also calls on behalf of other namespaces. See docs/guides/deploy-an-agent.md.
+# Any caller that reaches the agent can approve, so admit only the manager. The proxy refuses the calls that
+# the manager makes for other namespaces. See docs/guides/deploy-an-agent.md.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

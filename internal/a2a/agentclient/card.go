@@ -39,7 +39,7 @@ const (
 var (
 	// ErrCardUnavailable indicates that no card could be fetched. The returned error also wraps the cause.
 	ErrCardUnavailable = errors.New("card unavailable")
-	// ErrCardRefused is an ErrCardUnavailable that persists until the credentials change. The returned error's
+	// ErrCardRefused is an ErrCardUnavailable that persists until the caller gets access. The returned error's
 	// message ends with the suggested fix.
 	ErrCardRefused = fmt.Errorf("credentials refused: %w", ErrCardUnavailable)
 	// ErrCardInvalid indicates that the URL serves something other than an agent card.
@@ -280,6 +280,8 @@ func (r *cardReader) fetchError(publicURL string, err error) error {
 	switch {
 	case errors.Is(err, egress.ErrTooLarge):
 		return invalidCardError(publicURL, err)
+	case errors.Is(err, egress.ErrNamespaceRefused):
+		return &sanitizedError{cause: errors.Join(ErrCardRefused, err), text: wire.NamespaceNotServed}
 	case isAccessDenied(err):
 		return fmt.Errorf("%w: %s: %w. %s", ErrCardRefused, publicURL, err, cardCredentialsAdvice(r.ra))
 	case errors.Is(err, auth.ErrClientRefused):

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -50,11 +51,12 @@ func classifyResponse(req *request, resp response, now time.Time) (gjson.Result,
 		Detail:        failureDetail(req, resp, body, outcome),
 		RetryAfter:    max(parseRetryAfter(resp.header, now), body.retryDelay),
 		ErrorReturned: resp.status >= http.StatusBadRequest || body.err != nil,
+		Unconfirmed:   needsConfirmation(req, resp, body, outcome),
 	}
 }
 
 // provenOutcome is the classification table, in order of precedence. The text of an error never affects the outcome of
-// a message, and a response that proves nothing is Ambiguous.
+// a message here, and a response that proves nothing is Ambiguous. Some outcomes still need ConfirmRefusal.
 func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, wire.Code) {
 	status := resp.status
 	hasAuthStatus := status == http.StatusUnauthorized || status == http.StatusForbidden
@@ -73,7 +75,14 @@ func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, 
 	case req.isMessage() && body.hasError(wire.CodeInternalError):
 		return wire.Ambiguous, wire.CodeInternalError
 
+	// A message is valid JSON, so the error is about something else. The Python SDK reports an executor's
+	// JSONDecodeError this way, and VoltAgent 2.10 any SyntaxError.
+	case req.isMessage() && body.hasError(wire.CodeParseError):
+		return wire.Ambiguous, wire.CodeParseError
+
 	// A proxy returns these without calling the agent. If they come from the agent, its error is more specific.
+	case egress.IsNamespaceRefusal(status, resp.header):
+		return wire.Unauthorized, wire.CodeNamespaceNotServed
 	case hasAuthStatus && hasAuthError:
 		return wire.Unauthorized, body.err.code
 	case hasAuthStatus:
@@ -131,7 +140,7 @@ func interceptionCode(req *request, resp response, body parsedBody) wire.Code {
 	}
 
 	// Only with JSON-RPC does a ping have the URL of a message. Elsewhere, a page may just mean "not found".
-	isPage := body.wrongContentType && strings.HasPrefix(strings.ToLower(resp.header.Get("Content-Type")), "text/html")
+	isPage := body.wrongContentType && resp.isHTML()
 	if isRedirectStatus(resp.status) || (isPage && req.id != "") {
 		return wire.CodeIntercepted
 	}

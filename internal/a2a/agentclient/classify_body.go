@@ -137,6 +137,10 @@ func (r *response) isEventStream() bool {
 	return strings.HasPrefix(strings.ToLower(r.header.Get("Content-Type")), "text/event-stream")
 }
 
+func (r *response) isHTML() bool {
+	return strings.HasPrefix(strings.ToLower(r.header.Get("Content-Type")), "text/html")
+}
+
 // selectEvent returns the event that stands for a whole stream: the last one with a task, or else the last one with a
 // message, or else the first. An error that follows other events doesn't prove that the request was refused.
 func selectEvent(stream string) (gjson.Result, error) {

@@ -19,6 +19,8 @@ func ClassifyCardError(ctx context.Context, err error) wire.Result {
 	status, hasStatus := errors.AsType[egress.StatusError](err)
 
 	switch {
+	case errors.Is(err, egress.ErrNamespaceRefused):
+		return wire.Result{Outcome: wire.Unauthorized, Code: wire.CodeNamespaceNotServed}
 	case errors.Is(err, ErrCardRefused):
 		return wire.Result{Outcome: wire.Unauthorized, Code: wire.CodeUnauthorized}
 	case status == http.StatusTooManyRequests:

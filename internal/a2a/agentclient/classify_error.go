@@ -53,7 +53,7 @@ type protocolError struct {
 
 // protocolErrors are the errors of JSON-RPC 2.0 (section 5.1) and A2A 1.0 (section 5.4).
 var protocolErrors = []protocolError{
-	{rpcParseError, "PARSE_ERROR", wire.Refused, "ParseError"},
+	{rpcParseError, "PARSE_ERROR", wire.Refused, wire.CodeParseError},
 	{rpcInvalidRequest, "INVALID_REQUEST", wire.Refused, "InvalidRequest"},
 	{-32601, "METHOD_NOT_FOUND", wire.WrongEndpoint, wire.CodeMethodNotFound},
 	{-32602, "INVALID_PARAMS", wire.Refused, wire.CodeInvalidParams},

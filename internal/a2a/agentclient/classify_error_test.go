@@ -37,7 +37,7 @@ func TestJSONRPCErrorIsIdentifiedByItsCode(t *testing.T) {
 		wantOutcome wire.Outcome
 		wantCode    string
 	}{
-		{rpcCode: -32700, wantOutcome: wire.Refused, wantCode: "ParseError"},
+		{rpcCode: -32700, wantOutcome: wire.Ambiguous, wantCode: "ParseError"},
 		{rpcCode: -32600, wantOutcome: wire.Refused, wantCode: "InvalidRequest"},
 		{rpcCode: -32601, wantOutcome: wire.WrongEndpoint, wantCode: "MethodNotFound"},
 		{rpcCode: -32602, wantOutcome: wire.Refused, wantCode: "InvalidParams"},

@@ -21,11 +21,12 @@ import (
 const statusClientClosedRequest = 499
 
 // ClassifyForwarded determines what a response, or one stream event, proves about a message that a proxy forwarded.
-// rpcID is the request's JSON-RPC id, if any, and legacy is true for A2A 0.3.
+// rpcID is the request's JSON-RPC id, if any, and legacy is true for A2A 0.3. header is nil for an event.
 //
-// An Accepted result comes with either a Task that has only its ID, or the JSON of the agent's direct message.
+// An Accepted result comes with either a Task that has only its ID, or the JSON of the agent's direct message. An
+// Unconfirmed one needs [Client.ConfirmRefusal].
 func ClassifyForwarded(
-	messageID string, rpcID gjson.Result, legacy bool, status int, body string,
+	messageID string, rpcID gjson.Result, legacy bool, status int, header http.Header, body string,
 ) (result wire.Result, message string) {
 	// Compare numeric ids as floats, because agents round large numbers.
 	responseID := gjson.Get(body, "id")
@@ -44,15 +45,18 @@ func ClassifyForwarded(
 		forwarded: true,
 	}
 
-	payload, result := classifyResponse(req, response{sent: true, status: status, body: body}, now)
+	resp := response{sent: true, status: status, label: wire.DescribeHTTPStatus(status), header: header, body: body}
+	payload, result := classifyResponse(req, resp, now)
 	if result.Outcome == wire.Accepted {
 		return decodeForwarded(payload)
 	}
 
 	// Clients other than the operator also get statuses such as 402, 406 or 431, and can correct their request.
+	// The operator replays after those, so one that the agent's work has raised must not count.
 	bareStatus := result.Outcome == wire.Ambiguous && result.Code == statusName(status)
 	if bareStatus && isCorrectableStatus(status) {
 		result.Outcome = wire.Refused
+		result.Unconfirmed = !resp.isFromGateway()
 	}
 
 	return result, ""

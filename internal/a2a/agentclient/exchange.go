@@ -69,20 +69,23 @@ func (c *Client) send(ctx context.Context, req *request, decodePayload decodeFun
 		}
 	}()
 
-	ctx, budget, cancel := newResponseBudget(ctx, c.options.Reservation)
+	budgetCtx, budget, cancel := newResponseBudget(ctx, c.options.Reservation)
 	defer cancel()
 	if req.isMessage() {
 		budget.resetTimeout(req.responseDeadline().Sub(c.config.Now()))
 	}
 
-	resp := c.exchange(ctx, req, budget)
-	payload, result := classifyResponse(req, resp, c.config.Now())
+	resp := c.exchange(budgetCtx, req, budget)
+	payload, classified := classifyResponse(req, resp, c.config.Now())
+	result = c.confirm(ctx, classified, resp)
 
-	// Renew even if the body was dropped and can't be resent, so that the next attempt has fresh credentials.
-	renewed := c.renewCredentials(result, resp.credentials)
-	if renewed && req.onWritten == nil {
-		resp = c.exchange(ctx, req, budget)
-		payload, result = classifyResponse(req, resp, c.config.Now())
+	// Renew even if the request can't be repeated, so that the next call has fresh credentials.
+	renewed := c.renewCredentials(classified, resp.credentials)
+	isConfirmed := result.Outcome == classified.Outcome
+	if renewed && isConfirmed && req.onWritten == nil {
+		resp = c.exchange(budgetCtx, req, budget)
+		payload, classified = classifyResponse(req, resp, c.config.Now())
+		result = c.confirm(ctx, classified, resp)
 	}
 
 	c.informRateLimit(req, resp, result)
@@ -95,7 +98,8 @@ func (c *Client) send(ctx context.Context, req *request, decodePayload decodeFun
 		return decode.DropPartialResults(result)
 	}
 
-	if secrets := c.config.History.list(minSecret); secrets != nil {
+	if secrets := c.secrets(minSecret); secrets != nil {
+		maskInFiles(&result, withMinLength(c.options.Secrets, minSecret))
 		maskAcrossParts(&result, secrets)
 	}
 	return result
@@ -132,10 +136,9 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 		defer end()
 	}
 
-	history := c.config.History
 	credentials, err := c.credentialHeaders(ctx)
 	// Record the secrets even after an error, because a failed token request has still sent its assertion.
-	history.add(secretTexts(credentials, c.config.Secrets()))
+	c.config.History.add(secretTexts(credentials, c.config.Secrets()))
 	if err != nil {
 		return response{err: err, code: credentialErrorCode(err)}
 	}
@@ -149,6 +152,7 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 	maps.Copy(header, c.config.Header)
 	maps.Copy(header, credentials)
 	maps.Copy(header, req.header)
+	c.config.Identify(header)
 
 	var resp response
 	if req.grpcRequest != nil {
@@ -163,9 +167,9 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 	}
 
 	resp.body = decode.WithoutPrivateState(resp.body)
-	resp.body = redactJSON(resp.body, history.list(minSecret), protocolMembers)
+	resp.body = redactJSON(resp.body, c.secrets(minSecret), protocolMembers)
 	resp.credentials = credentials
-	resp.secrets = history.list(minErrorSecret)
+	resp.secrets = c.secrets(minErrorSecret)
 	if req.pushToken != "" {
 		// The token is removed from errors only. Polls don't know it, and must return the same task as this call.
 		resp.secrets = append(resp.secrets, req.pushToken)

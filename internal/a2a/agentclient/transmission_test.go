@@ -95,7 +95,7 @@ type tlsProtocol struct {
 	binding func(*Config)
 }
 
-// serveTLSInMemory starts an agent for tests in virtual time, and counts its requests without reading them.
+// serveTLSInMemory starts an agent for tests in virtual time, and counts its messages without reading them.
 // Over HTTP/2, it hangs up on a client that doesn't acknowledge its pings.
 func serveTLSInMemory(t *testing.T, protocol tlsProtocol, handle http.HandlerFunc) (*testAgent, *atomic.Int32) {
 	t.Helper()
@@ -109,7 +109,9 @@ func serveTLSInMemory(t *testing.T, protocol tlsProtocol, handle http.HandlerFun
 			ReadHeaderTimeout: time.Minute,
 			HTTP2:             &http.HTTP2Config{SendPingTimeout: 10 * time.Second},
 			Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				requests.Add(1)
+				if !isGRPCPing(r) {
+					requests.Add(1)
+				}
 				handle(w, r)
 			}),
 		},
@@ -129,10 +131,19 @@ func serveTLSInMemory(t *testing.T, protocol tlsProtocol, handle http.HandlerFun
 	return &testAgent{url: "https://example.com", configure: configure}, requests
 }
 
-// respondAfter reads the request, and responds with a status after a delay.
+// isGRPCPing recognizes the ping that follows a refusal. Over HTTP, an empty body needs none.
+func isGRPCPing(r *http.Request) bool {
+	return strings.HasSuffix(r.URL.Path, "/GetTask")
+}
+
+// respondAfter reads the request, and responds with a status after a delay. A ping gets that status at once.
 func respondAfter(delay time.Duration, status int) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
+		if isGRPCPing(r) {
+			w.WriteHeader(status)
+			return
+		}
 
 		select {
 		case <-time.After(delay):

@@ -98,7 +98,7 @@ func (p *Provider) loadKeys(
 	retryDue := cache.err != nil && age >= minKeyAge
 	if age >= maxAge || retryDue {
 		cache.fetchedAt = p.Clock.Now()
-		cache.keys, cache.err = fetchKeys(ctx, p.newFetcher(authorities), jwksURL)
+		cache.keys, cache.err = fetchKeys(ctx, p.newFetcher(ra.Namespace, authorities), jwksURL)
 	}
 
 	if cache.err != nil {

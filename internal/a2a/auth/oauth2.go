@@ -45,6 +45,7 @@ var (
 func (p *Provider) oauth2Tokens(ra *v1alpha1.RemoteAgent, secret string, authorities []byte) *tokenCache {
 	spec := ra.Spec.Authentication.OAuth2.DeepCopy()
 	account := serviceAccountOf(ra)
+	namespace := ra.Namespace
 
 	cache := &tokenCache{clock: p.Clock}
 	cache.fetch = func(ctx context.Context) (*oauth2.Token, error) {
@@ -59,7 +60,7 @@ func (p *Provider) oauth2Tokens(ra *v1alpha1.RemoteAgent, secret string, authori
 			cache.assertion.Store(&proof)
 		}
 
-		token, err := p.requestOAuth2Token(ctx, spec, proof, authorities)
+		token, err := p.requestOAuth2Token(ctx, p.newFetcher(namespace, authorities), spec, proof)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %s: %w", errTokenEndpoint, egress.PublicURL(spec.TokenURL), err)
 		}
@@ -75,9 +76,9 @@ var boundTokenTypes = []string{"dpop", "mac", "pop"}
 
 // requestOAuth2Token calls the token endpoint. proof is the client secret or a ServiceAccount token.
 func (p *Provider) requestOAuth2Token(
-	ctx context.Context, spec *v1alpha1.OAuth2Authentication, proof string, authorities []byte,
+	ctx context.Context, fetcher egress.Fetcher, spec *v1alpha1.OAuth2Authentication, proof string,
 ) (*oauth2.Token, error) {
-	client := p.newFetcher(authorities).NewClient()
+	client := fetcher.NewClient()
 	client.Transport = tokenTransport{next: client.Transport, clock: p.Clock}
 
 	token, err := newTokenRequest(spec, proof).Token(context.WithValue(ctx, oauth2.HTTPClient, client))

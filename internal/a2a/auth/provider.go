@@ -47,8 +47,9 @@ func (p *Provider) Forget(uid types.UID) {
 }
 
 // newFetcher returns a Fetcher for keys and tokens that trusts both the system's CAs and the RemoteAgent's.
-// It doesn't present the client certificate, which is meant only for the agent.
-func (p *Provider) newFetcher(authorities []byte) egress.Fetcher {
+// It doesn't present the client certificate, which is meant only for the agent. It does identify the RemoteAgent's
+// namespace, because such a URL may lead to another namespace's agent too.
+func (p *Provider) newFetcher(namespace string, authorities []byte) egress.Fetcher {
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
@@ -59,6 +60,7 @@ func (p *Provider) newFetcher(authorities []byte) egress.Fetcher {
 		Network: egress.Network{
 			DialContext: p.DialContext,
 			TLS:         &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
+			Namespace:   namespace,
 		},
 		MaxBytes: maxFetchBytes,
 	}

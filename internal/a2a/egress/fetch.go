@@ -63,6 +63,8 @@ type Network struct {
 	DialContext DialFunc
 	// TLS configures HTTPS. If nil, the defaults apply.
 	TLS *tls.Config
+	// Namespace is that of the RemoteAgent for which the requests are made, if any. See Identify.
+	Namespace string
 }
 
 // Dial opens a connection, using DialContext if it is set.
@@ -127,6 +129,10 @@ func (f Fetcher) Get(ctx context.Context, u *url.URL) ([]byte, error) {
 }
 
 func explainStatus(resp *http.Response) error {
+	if IsNamespaceRefusal(resp.StatusCode, resp.Header) {
+		return ErrNamespaceRefused
+	}
+
 	location, err := resp.Location()
 	if err != nil || resp.StatusCode >= http.StatusBadRequest {
 		return StatusError(resp.StatusCode)
@@ -149,6 +155,9 @@ func (f Fetcher) NewClient() *http.Client {
 func (f Fetcher) RoundTrip(req *http.Request) (*http.Response, error) {
 	transport := f.NewTransport()
 	transport.DisableKeepAlives = true
+
+	req = req.Clone(req.Context())
+	f.Identify(req.Header)
 
 	resp, err := transport.RoundTrip(req)
 	if err != nil {

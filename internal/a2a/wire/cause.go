@@ -15,6 +15,13 @@ import (
 // DNSAdvice is the next step after CodeNameNotResolved.
 const DNSAdvice = "Check the host name, and that the manager can reach the cluster's DNS"
 
+// UnconfirmedRefusal explains CodeUnconfirmedRefusal. It follows the agent's error.
+const UnconfirmedRefusal = "a ping didn't get this error, so the agent may have raised it after its work"
+
+// NamespaceNotServed explains CodeNamespaceNotServed to the readers of a RemoteAgent.
+const NamespaceNotServed = "namespace not served: the agent's proxy refuses the RemoteAgents of this namespace. " +
+	"Ask the agent's owner to share their RemoteAgent, or to add this namespace to the proxy's --namespaces"
+
 // connectionCauses describes the failures on the way to the agent.
 var connectionCauses = map[Code]string{
 	CodeNameNotResolved:    "DNS lookup failed",
@@ -38,16 +45,17 @@ var specificCauses = map[Code]string{
 
 // responseCauses describes the failures that leave the outcome of a request in doubt.
 var responseCauses = map[Code]string{
-	CodeResponseLost:      "response lost",
-	CodeTimeout:           "response timed out",
-	CodeResponseTruncated: "response truncated",
-	CodeResponseTooLarge:  "response too large",
-	CodeInvalidResponse:   "invalid response",
-	CodeRedirected:        "request redirected",
-	CodeRelayedError:      "error relayed from another agent",
-	CodeServerError:       "error from the agent",
-	CodeReplayRefused:     "replay refused",
-	CodeReplayUnresolved:  "outcome lost by the agent",
+	CodeResponseLost:       "response lost",
+	CodeTimeout:            "response timed out",
+	CodeResponseTruncated:  "response truncated",
+	CodeResponseTooLarge:   "response too large",
+	CodeInvalidResponse:    "invalid response",
+	CodeRedirected:         "request redirected",
+	CodeRelayedError:       "error relayed from another agent",
+	CodeUnconfirmedRefusal: "unconfirmed refusal",
+	CodeServerError:        "error from the agent",
+	CodeReplayRefused:      "replay refused",
+	CodeReplayUnresolved:   "outcome lost by the agent",
 }
 
 // Cause returns a short phrase for a failed call, such as "connection refused". It never quotes detail, which is the

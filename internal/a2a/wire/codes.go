@@ -32,6 +32,7 @@ const (
 	CodeUnauthenticated         Code = "Unauthenticated"
 	CodeForbidden               Code = "Forbidden"
 	CodePermissionDenied        Code = "PermissionDenied"
+	CodeNamespaceNotServed      Code = "NamespaceNotServed" // the proxy doesn't serve the RemoteAgent's namespace
 	CodeWrongEndpoint           Code = "WrongEndpoint"
 	CodeMethodNotFound          Code = "MethodNotFound"
 	CodeVersionNotSupported     Code = "VersionNotSupported"
@@ -58,7 +59,9 @@ const (
 	CodeTaskMismatch       Code = "ForeignTask"     // it holds a different task than was requested
 	CodeInternalError      Code = "InternalError"
 	CodeServerError        Code = "ServerError"
-	CodeRelayedError       Code = "RelayedError" // the agent passed on the error of another agent that it called
+	CodeRelayedError       Code = "RelayedError"       // the agent passed on the error of another agent that it called
+	CodeUnconfirmedRefusal Code = "UnconfirmedRefusal" // a message got a status such as 404, but a ping didn't
+	CodeParseError         Code = "ParseError"
 	CodeBadGateway         Code = "BadGateway"
 	CodeServiceUnavailable Code = "ServiceUnavailable"
 	CodeGatewayTimeout     Code = "GatewayTimeout"

@@ -18,7 +18,7 @@ const (
 	Busy
 	// Forbidden means that the caller may not make this call. Other calls may be allowed.
 	Forbidden
-	// Unauthenticated means that the agent or the token endpoint refused the credentials.
+	// Unauthenticated means that the agent or the token endpoint refused the credentials, or the proxy the namespace.
 	Unauthenticated
 	// NoCredentials means that the call wasn't made, because the credentials couldn't be obtained.
 	NoCredentials
@@ -63,6 +63,7 @@ var healthByCode = map[Code]Health{
 	CodeCredentialsRefused: Unauthenticated,
 	CodeUnauthorized:       Unauthenticated,
 	CodeUnauthenticated:    Unauthenticated,
+	CodeNamespaceNotServed: Unauthenticated,
 
 	CodeForbidden:        Forbidden,
 	CodePermissionDenied: Forbidden,
@@ -84,6 +85,8 @@ var healthByCode = map[Code]Health{
 	CodeInternalError:           Up,
 	CodeServerError:             Up,
 	CodeRelayedError:            Up,
+	CodeUnconfirmedRefusal:      Up,
+	CodeParseError:              Up,
 	CodeInProgress:              Up,
 	CodeReplayRefused:           Up,
 	CodeReplayUnresolved:        Up,

@@ -54,6 +54,9 @@ type Result struct {
 	RetryAfter time.Duration
 	// ErrorReturned is true if the agent or a gateway responded with an error status or a protocol error.
 	ErrorReturned bool
+	// Unconfirmed is true if the Outcome of a message holds only if a ping gets the same error. SendMessage makes that
+	// ping itself, so only the proxy sees such a result.
+	Unconfirmed bool
 
 	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task

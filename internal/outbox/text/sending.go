@@ -80,6 +80,14 @@ var (
 			"The owner of RemoteAgent {agent} in namespace {agentNamespace} has to check both",
 	}
 
+	NamespaceNotServed = Template{
+		reason:  v1alpha1.ReasonAuthenticationFailed,
+		phase:   v1alpha1.PhasePending,
+		summary: "namespace not served",
+		message: "namespace not served: the agent's proxy refuses the RemoteAgents of namespace {agentNamespace}. " +
+			"Ask the agent's owner to share their RemoteAgent, or to add that namespace to the proxy's --namespaces",
+	}
+
 	TokenRefused = Template{
 		reason:  v1alpha1.ReasonAuthenticationFailed,
 		phase:   v1alpha1.PhasePending,

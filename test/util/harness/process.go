@@ -43,7 +43,8 @@ func startProcess(t testing.TB, env []string, path string, args []string) *Proce
 	cmd.Stdout = logFile
 	cmd.Stderr = logFile
 	// make test raises GOGC, but tests measure the memory that the programs take with the default.
-	cmd.Env = append(append(os.Environ(), "GOGC="), env...)
+	// If the tests themselves run in a pod, the proxy must not limit itself to that pod's namespace.
+	cmd.Env = append(append(os.Environ(), "GOGC=", "KUBERNETES_SERVICE_HOST="), env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	child.SignalWhenOrphaned(cmd.SysProcAttr, syscall.SIGKILL)
 	must(t, cmd.Start())
