@@ -168,6 +168,12 @@ func writeStatus(w http.ResponseWriter, status *Status) {
 		w.Header().Set("Retry-After", status.RetryAfter)
 	}
 
+	// An empty body shows that a gateway has refused the caller. With a text, the error could come from the work.
+	if status.Code == http.StatusUnauthorized || status.Code == http.StatusForbidden {
+		w.WriteHeader(status.Code)
+		return
+	}
+
 	http.Error(w, "injected fault", status.Code)
 }
 
