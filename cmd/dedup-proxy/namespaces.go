@@ -40,8 +40,8 @@ func (o *options) addNamespaces(list string) error {
 	return nil
 }
 
-// servedNamespaces returns the namespaces whose RemoteAgents the proxy serves, or nil for all. In a pod, it fails rather
-// than serve all by default.
+// servedNamespaces returns the namespaces whose RemoteAgents the proxy serves, or nil for all. In a pod, it fails
+// rather than serve all by default.
 func (o *options) servedNamespaces(getenv func(string) string, root fs.FS) ([]string, error) {
 	if slices.Contains(o.namespaces, allNamespaces) {
 		return nil, nil
