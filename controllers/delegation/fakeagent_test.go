@@ -44,7 +44,7 @@ func startAgentIn(t *testing.T, state v1alpha1.TaskState, beforeResponse func(ag
 			beforeResponse(call)
 		}
 
-		task := `{"id":"task-1","contextId":"context-1","status":{"state":"` + string(state) + `"}}`
+		task := `{"id":"task-1","contextId":"context-1","status":{"state":"` + string(state) + `"},` + doneArtifacts + `}`
 		if call.Method == "SendMessage" {
 			return `{"task":` + task + `}`
 		}

@@ -26,7 +26,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/fixtures"
 )
 
-const completedTaskResponse = `{"task":{"id":"task-1","contextId":"context-1","status":{"state":"TASK_STATE_COMPLETED"}}}`
+const (
+	doneArtifacts         = `"artifacts":[{"artifactId":"result","parts":[{"text":"Done."}]}]`
+	completedTaskResponse = `{"task":{"id":"task-1","contextId":"context-1","status":{"state":"TASK_STATE_COMPLETED"},` + doneArtifacts + `}}`
+)
 
 func TestWrittenMessageHoldsNoMemoryWhileTheAgentHangs(t *testing.T) {
 	c := newCluster(t)

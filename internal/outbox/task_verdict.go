@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -175,7 +176,8 @@ func (dec jobDecision) explainVerdict(draft *statusDraft) *record.Report {
 
 	switch verdict.Outcome {
 	case v1alpha1.VerdictFailedAfterWork:
-		return dec.explain(text.FailedAfterWork, "work", verdict.Message, "state", explainState(draft).Message)
+		state := strings.TrimSuffix(explainState(draft).Message, ".")
+		return dec.explain(text.FailedAfterWork, "work", verdict.Message, "state", state)
 	case v1alpha1.VerdictApprovalRejected:
 		return dec.explain(text.ApprovalRejected, "reply", draft.describeRejectingReply())
 	case v1alpha1.VerdictExpectationNotMet:

@@ -234,7 +234,7 @@ func TestRefusalOfTheGeneratedContextNamesTheRemedy(t *testing.T) {
 		if params.Get("message.contextId").Exists() {
 			return `"error":{"code":-32602,"message":"no such session"}`
 		}
-		return completedTask()
+		return completedTask(`{"parts":[{"kind":"text","text":"Done."}]}`)
 	})
 
 	s.Create(s.RemoteAgent(url).Build(), s.Delegation("d").Build())

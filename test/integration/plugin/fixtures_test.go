@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -53,8 +54,11 @@ func failedTask(tools ...v1alpha1.ToolStatus) v1alpha1.DelegationStatus {
 		Conditions: notReady(v1alpha1.ReasonFailed),
 		TaskID:     "t-1",
 		State:      v1alpha1.TaskStateFailed,
-		Delivery:   v1alpha1.DeliveryStatus{State: v1alpha1.DeliveryAccepted},
-		Tools:      tools,
+		Delivery: v1alpha1.DeliveryStatus{
+			State:    v1alpha1.DeliveryAccepted,
+			Internal: v1alpha1.DeliveryInternal{Format: record.StatusFormat},
+		},
+		Tools: tools,
 	}
 }
 

@@ -123,7 +123,7 @@ func (a *strictAgent) result(task string) string {
 
 	status := `{"state":"TASK_STATE_INPUT_REQUIRED","message":{"messageId":"q","role":"ROLE_AGENT",` + stored.(script).question + `}}`
 	if _, hasReply := a.replied.Load(task); hasReply {
-		status = `{"state":"TASK_STATE_COMPLETED"}`
+		status = `{"state":"TASK_STATE_COMPLETED","message":{"messageId":"r","role":"ROLE_AGENT","parts":[{"text":"Done."}]}}`
 	}
 
 	return fmt.Sprintf(`{"id":%q,"contextId":%[1]q,"status":%s}`, task, status)

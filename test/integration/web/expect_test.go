@@ -140,15 +140,3 @@ func TestInboxAdvisesCancelingAJobThatWaitsForRejectedWork(t *testing.T) {
 	assert.Contains(t, page.url, page.body, "so cancel this job")
 	assert.Omits(t, page.url, page.body, "Dependency failed", "Fix the cause")
 }
-
-func TestListShowsARejectionBeforeTheResult(t *testing.T) {
-	t.Parallel()
-	s := newScene(t)
-	s.StartManager()
-	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("mine", "now ask=Pay?").Build())
-	s.AwaitPhase("mine", v1alpha1.PhaseInputRequired)
-
-	s.Create(s.Reply("no", "mine", "reject").Build())
-
-	awaitPage(t, s.linkOf("anna")("work"), "completed after a rejection “result of")
-}

@@ -77,7 +77,9 @@ func TestFailedTaskShowsItsLastWordsAndWarnsOfARetry(t *testing.T) {
 	s := newScene(t)
 	s.StartManager()
 	agent := harness.StartScriptedAgent(t, harness.Switches{FailureText: "Looking up the order"})
-	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("mine", "now fail=1").Build())
+	remote := s.RemoteAgent(agent.URL).Build()
+	remote.Spec.Contract.ReportsAllWork = nil
+	s.Create(remote, s.Script("mine", "now fail=1").Build())
 	s.AwaitPhase("mine", v1alpha1.PhaseFailed)
 	link := s.linkOf("anna")
 
