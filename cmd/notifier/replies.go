@@ -33,11 +33,11 @@ type reply struct {
 	question string
 }
 
-// answeredQuestionEvents returns the accepted replies that a job's status records.
+// answeredQuestionEvents returns the final replies that a job's status records.
 func answeredQuestionEvents(job *v1alpha1.Delegation) []event {
 	var events []event
 	for _, q := range job.Status.Questions {
-		if !q.IsReplied() {
+		if !q.HasFinalReply() {
 			continue
 		}
 
@@ -50,7 +50,7 @@ func answeredQuestionEvents(job *v1alpha1.Delegation) []event {
 			number:   q.Number,
 			question: questionPreview(job, &q),
 		}
-		events = append(events, r.newEvent(acceptedTitle(job), q.Reply.Time.Time))
+		events = append(events, r.newEvent(replyTitle(job, q.CancelsTask()), q.Reply.Time.Time))
 	}
 	return events
 }
@@ -65,7 +65,7 @@ func finishedReplyEvents(d *v1alpha1.Delegation) []event {
 	var title string
 	switch d.Status.Phase {
 	case v1alpha1.PhaseCompleted:
-		title = acceptedTitle(d)
+		title = replyTitle(d, d.IsUnsentRejection())
 	case v1alpha1.PhaseRejected:
 		title = fmt.Sprintf("a reply to agent %s was refused (%s)", d.Spec.AgentRef.Name, d.Status.Reason())
 	default:
@@ -84,7 +84,11 @@ func finishedReplyEvents(d *v1alpha1.Delegation) []event {
 	return []event{r.newEvent(title, d.Status.CompletionTime.Time)}
 }
 
-func acceptedTitle(d *v1alpha1.Delegation) string {
+// replyTitle is for a reply that has taken effect. d is that reply or its job.
+func replyTitle(d *v1alpha1.Delegation, cancelsTask bool) string {
+	if cancelsTask {
+		return "a rejection cancels the task at agent " + d.Spec.AgentRef.Name
+	}
 	return "agent " + d.Spec.AgentRef.Name + " has accepted a reply"
 }
 

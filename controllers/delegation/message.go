@@ -15,7 +15,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
@@ -89,13 +88,13 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 	envelope := rc.envelope()
 	inputs := r.newInputReader(rc)
 
-	spec, err := inputs.specToSend(ctx, rc.agent.Lookup)
+	spec, err := inputs.specToSend(ctx, rc.agent.Lookup, envelope)
 	misfit := explainBuildError(err)
 	if err != nil && misfit == nil {
 		return nil, err
 	}
 
-	built, err := message.BuildAs(d, spec, envelope, func(from v1alpha1.ValueSource) (message.Value, error) {
+	built, err := message.BuildAs(d, spec.JobSpec, envelope, func(from v1alpha1.ValueSource) (message.Value, error) {
 		return inputs.read(ctx, from)
 	})
 	if err != nil {
@@ -124,17 +123,17 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 		return &builtMessage{uid: d.UID, envelope: envelope, body: body}, nil
 	}
 
+	body := outbox.Body{Digest: built.Digest, Content: built.Content, Inputs: built.Inputs}
+	if d.Spec.Continues != nil {
+		spec.setIntent(&body, d.Spec.Message)
+	}
+
 	return &builtMessage{
 		uid:      d.UID,
 		envelope: envelope,
-		body: outbox.Body{
-			Digest:    built.Digest,
-			Content:   built.Content,
-			Inputs:    built.Inputs,
-			Rejection: forms.IsRejection(d.Spec.Message),
-		},
-		request: built.Request,
-		bytes:   cache.InlineBytes(&spec) + built.InputBytes,
+		body:     body,
+		request:  built.Request,
+		bytes:    cache.InlineBytes(&spec.JobSpec) + built.InputBytes,
 	}, nil
 }
 

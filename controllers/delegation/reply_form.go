@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
@@ -23,24 +24,45 @@ import (
 // spec.continues.digest covers that form, and the metadata is immutable, so every attempt gets the same body for as
 // long as the job has the question.
 
+// outgoing is the spec from which a message is built, with what only a reply's question reveals about it.
+type outgoing struct {
+	v1alpha1.JobSpec
+
+	// cancelsTask is true if the reply rejects an untyped question, and must not be sent.
+	cancelsTask bool
+	// sendsFalse is true if the reply answers an untyped question with false.
+	sendsFalse bool
+}
+
+// setIntent records in a body what a reply means. written is the message before it was encoded.
+func (o outgoing) setIntent(body *outbox.Body, written v1alpha1.MessageTemplate) {
+	body.CancelsTask = o.cancelsTask
+	body.Rejection = o.sendsFalse || forms.IsRejection(written) || forms.IsRejection(o.Message)
+	body.LacksConsent = !body.Rejection && !forms.IsConsent(o.Message)
+}
+
 // specToSend returns the spec from which the message is built. With an error, it returns as much of it as is known.
-func (in *inputReader) specToSend(ctx context.Context, agentLookup v1alpha1.LookupMode) (v1alpha1.JobSpec, error) {
-	spec := in.delegation.Spec
-	if spec.Continues != nil {
-		return in.completeReply(ctx, agentLookup)
+func (in *inputReader) specToSend(
+	ctx context.Context, agentLookup v1alpha1.LookupMode, envelope record.Envelope,
+) (outgoing, error) {
+	spec := outgoing{JobSpec: in.delegation.Spec.JobSpec}
+	if in.delegation.Spec.Continues != nil {
+		return in.completeReply(ctx, agentLookup, envelope)
 	}
 
 	if forms.HasAnswer(spec.Message) {
-		return spec.JobSpec, newInputError(v1alpha1.ReasonRejected, "a job can't answer a form",
+		return spec, newInputError(v1alpha1.ReasonRejected, "a job can't answer a form",
 			"nothing was sent: spec.message has the answer to an agent's form, which only a reply may send. "+
 				"Create a Delegation with spec.continues while the question is open")
 	}
-	return spec.JobSpec, nil
+	return spec, nil
 }
 
 // completeReply gives a reply its job's request metadata unless it has its own, and encodes its words for the form.
-func (in *inputReader) completeReply(ctx context.Context, agentLookup v1alpha1.LookupMode) (v1alpha1.JobSpec, error) {
-	spec := in.delegation.Spec.JobSpec
+func (in *inputReader) completeReply(
+	ctx context.Context, agentLookup v1alpha1.LookupMode, envelope record.Envelope,
+) (outgoing, error) {
+	spec := outgoing{JobSpec: in.delegation.Spec.JobSpec}
 	ref := in.delegation.Spec.Continues
 
 	job, err := in.readJob(ctx, ref)
@@ -56,9 +78,16 @@ func (in *inputReader) completeReply(ctx context.Context, agentLookup v1alpha1.L
 	}
 
 	question := &job.Status.Questions[index]
-	spec.Message, err = in.encodeReply(ctx, question)
-	if err != nil {
-		return spec, err
+	if !forms.HasPayload(spec.Message) || forms.RejectsInWords(spec.Message) {
+		content, err := in.readForm(ctx, ref.Name, question)
+		if err != nil {
+			return spec, err
+		}
+
+		spec, err = in.encodeReply(ctx, spec, forms.ReadQuestion(question, job.Status.State, content), envelope)
+		if err != nil {
+			return spec, err
+		}
 	}
 
 	// A handwritten reply can approve the newest call even if the question's form has a way to name it.
@@ -69,24 +98,45 @@ func (in *inputReader) completeReply(ctx context.Context, agentLookup v1alpha1.L
 	return spec, nil
 }
 
-// encodeReply returns the reply's message in the form of its question. With an error, it returns it as written.
-func (in *inputReader) encodeReply(ctx context.Context, question *v1alpha1.Question) (v1alpha1.MessageTemplate, error) {
-	spec := &in.delegation.Spec
-	if forms.HasPayload(spec.Message) {
-		return spec.Message, nil
+// encodeReply returns the spec with its message in the form of the question. With an error, it returns it as written.
+func (in *inputReader) encodeReply(
+	ctx context.Context, spec outgoing, request forms.Request, envelope record.Envelope,
+) (outgoing, error) {
+	spec.sendsFalse = request.SendsFalse(spec.Message)
+
+	if request.Untyped() {
+		earlier := spec
+		earlier.Message = request.EncodeWordsAsInFormat3(spec.Message)
+		if in.repeatsAttemptInDoubt(ctx, earlier.JobSpec, envelope) {
+			return earlier, nil
+		}
 	}
 
-	content, err := in.readForm(ctx, spec.Continues.Name, question)
-	if err != nil {
-		return spec.Message, err
+	// It is too late to withhold a rejection that may have been sent.
+	spec.cancelsTask = request.CancelsTask(spec.Message) && record.Read(in.delegation).IsUnsent()
+	if spec.cancelsTask || forms.HasPayload(spec.Message) {
+		return spec, nil
 	}
 
-	request := forms.ReadQuestion(question, content)
-	encoded, err := request.EncodeWords(spec.Message, spec.Author)
+	encoded, err := request.EncodeWords(spec.Message, in.delegation.Spec.Author)
 	if err != nil {
-		return spec.Message, newMisfitError(err)
+		return spec, newMisfitError(err)
 	}
-	return encoded, nil
+
+	spec.Message = encoded
+	return spec, nil
+}
+
+// repeatsAttemptInDoubt reports whether a spec yields the body of an attempt that may have arrived.
+func (in *inputReader) repeatsAttemptInDoubt(ctx context.Context, spec v1alpha1.JobSpec, to record.Envelope) bool {
+	if record.Read(in.delegation).IsUnsent() {
+		return false
+	}
+
+	built, err := message.BuildAs(in.delegation, spec, to, func(from v1alpha1.ValueSource) (message.Value, error) {
+		return in.read(ctx, from)
+	})
+	return err == nil && wasAttempted(in.delegation, built.Digest)
 }
 
 func newMisfitError(cause error) error {

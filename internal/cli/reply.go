@@ -28,6 +28,8 @@ type replyCommand struct {
 	approve bool
 	reject  bool
 	choices []string
+	// values are like choices, but an untyped question takes them as they are.
+	values []string
 	// digest identifies the question that the user has read. If it is empty, the reply is for the open question.
 	digest string
 }
@@ -43,7 +45,10 @@ Anyone who can create Delegations can reply, unless the approver policy is insta
 
 For the forms of ADK, kagent, LangGraph, Mastra, Strands and Structured Input, the command shows the tool calls and
 fields, and encodes the reply as the agent expects. A decision covers all calls. For any other form, write the reply
-with --part, --metadata and --extension.`
+with --part, --metadata and --extension.
+
+At an untyped question, such as a bare LangGraph interrupt, the agent may take any text as a yes. There, --reject sends
+nothing and cancels the task, and any answer but approve needs --value.`
 
 const replyExample = `  # Read the question and type your reply
   kubectl delegation reply deploy
@@ -51,6 +56,7 @@ const replyExample = `  # Read the question and type your reply
   kubectl delegation reply deploy --approve --digest 3ac00597d78be22c
   kubectl delegation reply deploy --reject 'Not on a Friday'
   kubectl delegation reply deploy --choice region=eu --choice replicas=3
+  kubectl delegation reply deploy --value Lisbon
   kubectl delegation reply deploy --part '{"data": {"id": "c-7", "ok": true}, "metadata": {"type": "response"}}'
 
   # A manifest for Git, which the GitOps tool's account applies
@@ -59,7 +65,7 @@ const replyExample = `  # Read the question and type your reply
 func (p *plugin) reply() *cobra.Command {
 	r := &replyCommand{draft: draft{plugin: p}}
 	c := &cobra.Command{
-		Use:               "reply NAME [TEXT | --approve | --reject [TEXT]] [--choice VALUE]",
+		Use:               "reply NAME [TEXT | --approve | --reject [TEXT]] [--choice VALUE | --value VALUE]",
 		Short:             "Reply to an agent's question",
 		Long:              replyLong,
 		Example:           replyExample,
@@ -72,11 +78,14 @@ func (p *plugin) reply() *cobra.Command {
 	f.BoolVar(&r.approve, "approve", false, "approve the agent's request")
 	f.BoolVar(&r.reject, "reject", false, "reject the agent's request; TEXT is the reason")
 	f.StringArrayVar(&r.choices, "choice", nil, "VALUE, or FIELD=VALUE if there are several fields")
-	markFlagsRepeatable(f, "choice")
+	f.StringArrayVar(&r.values, "value", nil, "like --choice, for an untyped question; a `VALUE` is JSON or else a string")
+	markFlagsRepeatable(f, "choice", "value")
 	f.StringVar(&r.digest, "digest", "", "reply only to the question with this `DIGEST`")
 	f.StringVar(&r.Spec.Author, "author", "", "with --dry-run=client, the `ACCOUNT` that will apply the manifest")
 	f.BoolVarP(&r.yes, "yes", "y", false, "don't ask, even if a part of the question is unreadable, changed or truncated")
 	c.MarkFlagsMutuallyExclusive("approve", "reject")
+	c.MarkFlagsMutuallyExclusive("value", "reject")
+	c.MarkFlagsMutuallyExclusive("value", "choice")
 	r.bind(c)
 
 	return c
@@ -118,6 +127,10 @@ func (r *replyCommand) validateReply(ctx context.Context, texts []string) error 
 			"Approve each job with its own command, or use --reject and give the reason", texts[0])
 	}
 
+	if len(texts) > 0 && len(r.values) > 0 {
+		return errors.New("nothing was sent: --value takes no further TEXT. Put a value with spaces in quotes")
+	}
+
 	hasSecondName := len(texts) > 0 && r.isDelegation(ctx, texts[0])
 	if hasSecondName {
 		return fmt.Errorf("nothing was sent: reply takes one NAME, and %q would be sent to the agent as text. "+
@@ -133,7 +146,8 @@ func (p *plugin) isDelegation(ctx context.Context, name string) bool {
 }
 
 func (r *replyCommand) hasReplyFlags() bool {
-	return r.approve || r.reject || len(r.choices) > 0 || !reflect.ValueOf(r.Spec.Message).IsZero()
+	hasValues := len(r.choices) > 0 || len(r.values) > 0
+	return r.approve || r.reject || hasValues || !reflect.ValueOf(r.Spec.Message).IsZero()
 }
 
 // canPromptFor reports whether the user can type the reply. Redirected output means that they only want to read the
@@ -269,7 +283,7 @@ func (r *replyCommand) buildReply(
 func (r *replyCommand) readAnswer(
 	ctx context.Context, q *compose.Question, texts []string,
 ) (a forms.Answer, err error) {
-	a = forms.Answer{Message: r.Spec.Message, Values: url.Values{}}
+	a = forms.Answer{Message: r.Spec.Message, Values: url.Values{}, Explicit: len(r.values) > 0}
 	if len(texts) > 0 {
 		text, err := r.readText(ctx, texts[0])
 		if err != nil {
@@ -279,7 +293,7 @@ func (r *replyCommand) readAnswer(
 	}
 
 	// A leading --text is the same as TEXT.
-	if parts := a.Message.Parts; a.Text == "" && beginsWithText(parts) {
+	if parts := a.Message.Parts; a.Text == "" && !a.Explicit && beginsWithText(parts) {
 		a.Text = *parts[0].Text
 		a.Message.Parts = parts[1:]
 	}
@@ -290,7 +304,7 @@ func (r *replyCommand) readAnswer(
 		a.Decision = forms.Reject
 	}
 
-	for _, choice := range r.choices {
+	for _, choice := range slices.Concat(r.choices, r.values) {
 		name, value, hasName := strings.Cut(choice, "=")
 		switch {
 		case len(q.Fields) == 0 && a.Text == "":
@@ -302,7 +316,7 @@ func (r *replyCommand) readAnswer(
 		case len(q.Fields) == 1:
 			a.Values[q.Fields[0].Name] = append(a.Values[q.Fields[0].Name], choice)
 		default:
-			return a, fmt.Errorf("--choice: %q names none of the fields; write FIELD=VALUE", choice)
+			return a, fmt.Errorf("%q names none of the fields; write FIELD=VALUE", choice)
 		}
 	}
 

@@ -55,8 +55,11 @@ func confirmationPrompt(q *compose.Question) string {
 
 // fillInForm prompts for the decision and for each field, or for text if the question has neither.
 func (p *plugin) fillInForm(ctx context.Context, q *compose.Question) (answer forms.Answer, err error) {
+	if q.Untyped() && len(q.Fields) <= 1 {
+		return p.askForText(ctx, `Type reject, or a value as JSON, such as true or "TEXT" (Enter to reply later):`)
+	}
 	if !q.Approval && len(q.Fields) == 0 {
-		return p.askForText(ctx)
+		return p.askForText(ctx, "Your reply (Enter to reply later):")
 	}
 
 	if q.Approval {
@@ -93,8 +96,8 @@ func compareNecessity(a, b forms.Field) int {
 	return 1
 }
 
-func (p *plugin) askForText(ctx context.Context) (forms.Answer, error) {
-	text, err := p.ask(ctx, "Your reply (Enter to reply later):")
+func (p *plugin) askForText(ctx context.Context, prompt string) (forms.Answer, error) {
+	text, err := p.ask(ctx, prompt)
 	if err != nil || text == "" {
 		return forms.Answer{}, errNoAnswer
 	}

@@ -38,8 +38,8 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 		lines = append(lines, "  field  "+describeField(field))
 	}
 
-	if q.SendsBoolean {
-		lines = append(lines, "  note   --approve sends true, and --reject false. The agent may take any text as a yes")
+	if q.Untyped() {
+		lines = append(lines, "  note   "+describeUntyped(q))
 	}
 
 	if q.RejectOnly {
@@ -81,6 +81,15 @@ func (r *replyCommand) describeQuestion(q *compose.Question) string {
 	return strings.Join(lines, "\n")
 }
 
+// describeUntyped tells what each reply to an untyped question does.
+func describeUntyped(q *compose.Question) string {
+	const note = "the agent may take any text as a yes, so a rejection cancels the task"
+	if q.ApprovesWithTrue {
+		return note + ". --approve sends true, and the text approve sends that word"
+	}
+	return note
+}
+
 // describeArguments returns a table of names and values.
 func describeArguments(arguments []forms.Argument) []string {
 	width := 0
@@ -112,6 +121,9 @@ func describeField(field forms.Field) string {
 // suggestReply returns the command that replies to exactly this question.
 func (r *replyCommand) suggestReply(q *compose.Question) string {
 	command := r.prompt.Command("reply", q.Delegation) + " --digest " + q.Digest
+	if q.Untyped() {
+		return command + " " + suggestUntypedFlags(q)
+	}
 	if len(q.Fields) > 0 {
 		command += " --choice FIELD=VALUE"
 	}
@@ -125,8 +137,6 @@ func (r *replyCommand) suggestReply(q *compose.Question) string {
 		return command + " (--approve | --reject)"
 	case len(q.Fields) > 0:
 		return command
-	case q.SendsBoolean:
-		return command + " (--approve | --reject | TEXT)"
 	case q.Delegation.Status.Phase == v1alpha1.PhaseAuthRequired:
 		return command + " --from-secret SECRET/KEY"
 	case q.ApprovalRefusal() != "":
@@ -134,4 +144,17 @@ func (r *replyCommand) suggestReply(q *compose.Question) string {
 	}
 
 	return command + " TEXT"
+}
+
+func suggestUntypedFlags(q *compose.Question) string {
+	switch {
+	case q.ApprovesWithTrue:
+		return "(--approve | --reject | --value VALUE)"
+	case q.Empty:
+		return "(--reject | --value TEXT | --data JSON)"
+	case len(q.Fields) > 1:
+		return "(--reject | --value FIELD=VALUE)"
+	default:
+		return "(--reject | --value VALUE)"
+	}
 }

@@ -73,7 +73,7 @@ func (w *watcher) followToJob(ctx context.Context, d *v1alpha1.Delegation) (*v1a
 
 	job := w.find(d.Namespace, d.Spec.Continues.Name) // found even if its TTL has expired in the meantime
 	if job == nil {
-		return nil, fmt.Errorf("the agent has accepted the reply, but %s was deleted", d.Spec.Continues.Name)
+		return nil, fmt.Errorf("the reply has completed, but %s was deleted", d.Spec.Continues.Name)
 	}
 
 	return w.followToJob(ctx, job)

@@ -12,11 +12,18 @@ import (
 
 // This file ensures that each question gets only one reply. Before it is sent, a reply claims the question in the job's
 // status. If two replies try that concurrently, one of the updates fails with a conflict.
+//
+// The rejection of an untyped question is never sent. Its claim is final, and makes the job cancel the task.
 
 // requireClaim returns the job update that reserves the open question for this reply, or nil if there is nothing left
 // to claim.
 func (dec replyDecision) requireClaim() Step {
-	if !dec.isQuestionOpen() || dec.hasOpenQuestionClaim() {
+	if !dec.isQuestionOpen() {
+		return nil
+	}
+
+	// A final claim doesn't get here, because it completes the reply.
+	if dec.hasOpenQuestionClaim() && !dec.Body.CancelsTask {
 		return nil
 	}
 
@@ -26,7 +33,7 @@ func (dec replyDecision) requireClaim() Step {
 
 	if status.Reason() == v1alpha1.ReasonInputRequired {
 		// The job would make the same change in explainQuestion, at the cost of another write.
-		report := dec.explain(text.ReplyPending, "reply", dec.Delegation.Name)
+		report := dec.explainClaim(status.LatestQuestion().Reply)
 		writer := conditions.Writer{Conditions: &status.Conditions, Generation: status.ObservedGeneration, Now: dec.Now}
 		writer.Report(report.Reason, report.Message)
 		setSummary(status, report.Summary)
@@ -39,6 +46,14 @@ func (dec replyDecision) requireClaim() Step {
 func (dec replyDecision) newClaim() *v1alpha1.Reply {
 	claim := record.NewReply(dec.Delegation)
 	claim.Rejection = dec.Body.Rejection
+
+	// Whatever answers a request for credentials is a sign-in.
+	claim.LacksConsent = dec.Body.LacksConsent && dec.Related.Job.State != v1alpha1.TaskStateAuthRequired
+
+	if dec.Body.CancelsTask {
+		claim.CancelsTask = true
+		claim.Time = stampTime(dec.Now)
+	}
 	return claim
 }
 
@@ -57,11 +72,14 @@ func (dec replyDecision) hasOpenQuestionClaim() bool {
 }
 
 // checkClaim blocks the reply while another reply holds a claim and may still arrive, even if that claim is on an
-// earlier question.
+// earlier question. It ends the reply if that claim cancels the task.
 func (dec replyDecision) checkClaim() *record.Report {
 	claim := dec.Related.Job.LatestClaim()
 	if claim == nil || claim.UID == dec.Delegation.UID {
 		return nil
+	}
+	if claim.CancelsTask {
+		return dec.explain(text.LostQuestion, "other", claim.Name)
 	}
 
 	replier := dec.Related.ClaimingReply

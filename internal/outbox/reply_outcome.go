@@ -116,6 +116,9 @@ func (dec replyDecision) planAccepted(found *CallResult) Step {
 // planAcceptanceFromJob completes a reply whose acceptance is recorded only in the job's status. It returns nil if the
 // job has no such record, or if a Done resolution is about to complete the reply.
 func (dec replyDecision) planAcceptanceFromJob() Step {
+	if claim := dec.ownClaim(); claim != nil && claim.CancelsTask {
+		return dec.planUnsentRejection()
+	}
 	if !dec.isAcceptedInJob() {
 		return nil
 	}
@@ -130,10 +133,17 @@ func (dec replyDecision) planAcceptanceFromJob() Step {
 	return dec.planUpdateWithOutcome(draft)
 }
 
+// planUnsentRejection completes a rejection whose claim cancels the task. The agent never gets it.
+func (dec replyDecision) planUnsentRejection() Step {
+	draft := dec.newDraft()
+	draft.markEndedLocally(dec.explain(text.RejectionNotSent, "target", dec.spec.Continues.Name))
+	return dec.planUpdateWithOutcome(draft)
+}
+
 // isAcceptedInJob reports whether the job's status records that the agent has accepted this reply.
 func (dec replyDecision) isAcceptedInJob() bool {
 	claim := dec.ownClaim()
-	return claim != nil && claim.Time != nil
+	return claim != nil && claim.Time != nil && !claim.CancelsTask
 }
 
 // mayMissConcurrentAttempt reports whether the reply holds its claim but has no attempt that may have arrived. If the

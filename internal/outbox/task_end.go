@@ -39,6 +39,10 @@ func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 		dec.applyOverrule(draft)
 		return
 	}
+	if record.IsCanceledByRejection(&draft.DelegationStatus) && !draft.reportsSuccess() {
+		dec.applyCancelingRejection(draft)
+		return
+	}
 
 	retryPending := dec.applyRetryPolicy(draft)
 	if !retryPending {

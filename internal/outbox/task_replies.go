@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -46,6 +47,14 @@ func (dec jobDecision) mayHaveReply(question *v1alpha1.Question) bool {
 func (dec jobDecision) hasPendingReply(question *v1alpha1.Question) bool {
 	replier := dec.Related.ClaimingReply
 	return isClaimedBy(question, replier) && !replier.Lifecycle.IsFinished()
+}
+
+// explainClaim builds the job's report for a question that a reply has claimed.
+func (dec *decision) explainClaim(claim *v1alpha1.Reply) *record.Report {
+	if claim.CancelsTask {
+		return dec.explain(text.CancelingAfterRejection, "reply", claim.Name)
+	}
+	return dec.explain(text.ReplyPending, "reply", claim.Name)
 }
 
 // isClaimedBy reports whether a reply, which may be nil, has claimed the question.

@@ -210,13 +210,17 @@ func IsStoring(d *v1alpha1.Delegation) bool {
 	return d.Status.State.Terminal() && d.Status.Phase == v1alpha1.PhaseWorking
 }
 
-// HasLeftQuestionOpen reports whether a job was canceled or has timed out while its task is still waiting for a reply.
+// HasLeftQuestionOpen reports whether a job was canceled, was rejected or has timed out while its task is still waiting
+// for a reply.
 func HasLeftQuestionOpen(d *v1alpha1.Delegation) bool {
 	status := &d.Status
 	if !status.State.Interrupted() {
 		return false
 	}
-	return status.Phase == v1alpha1.PhaseCanceled || status.Reason() == v1alpha1.ReasonDeadlineExceeded
+
+	reason := status.Reason()
+	gaveUp := reason == v1alpha1.ReasonDeadlineExceeded || reason == v1alpha1.ReasonApprovalRejected
+	return gaveUp || status.Phase == v1alpha1.PhaseCanceled
 }
 
 // IsReply reports whether the Delegation replies to another Delegation's question. Otherwise it is a job.

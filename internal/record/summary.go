@@ -74,7 +74,7 @@ type Summary struct {
 	Completed time.Time
 	// MessageIDTaken is true if the Delegation was Rejected because its messageId belongs to another message.
 	MessageIDTaken bool
-	// HasLeftQuestionOpen is true if the job was canceled or has timed out while its task is still waiting for a reply.
+	// HasLeftQuestionOpen is true if the job has ended while its task is still waiting for a reply.
 	HasLeftQuestionOpen bool
 	// Declined is true if the job has failed by an approver's decision.
 	Declined bool
@@ -309,7 +309,7 @@ func QuestionOf(reply, job *v1alpha1.Delegation) *v1alpha1.Question {
 // the question is nil or has been answered, or if the job has no timeout.
 func QuestionDeadline(job *v1alpha1.Delegation, question *v1alpha1.Question) time.Time {
 	timeout := job.Spec.InputTimeout.Duration
-	if timeout <= 0 || question == nil || question.IsReplied() {
+	if timeout <= 0 || question == nil || question.HasFinalReply() {
 		return time.Time{}
 	}
 	return question.Time.Add(timeout)

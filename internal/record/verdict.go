@@ -29,6 +29,12 @@ func HasRejection(status *v1alpha1.DelegationStatus) bool {
 	return status.Verdict.AfterRejection || slices.ContainsFunc(status.Questions, isRejected)
 }
 
+// IsCanceledByRejection reports whether a reply has rejected an untyped question of the job's latest task, so that the
+// task is canceled.
+func IsCanceledByRejection(status *v1alpha1.DelegationStatus) bool {
+	return slices.ContainsFunc(status.Questions, func(question v1alpha1.Question) bool { return question.CancelsTask() })
+}
+
 // IsDeclined reports whether a job has failed by an approver's decision. That is no accident, so there is nothing to
 // fix, and nothing should suggest a retry.
 func IsDeclined(d *v1alpha1.Delegation) bool {

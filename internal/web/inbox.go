@@ -138,7 +138,7 @@ func repliedQueue(all, stillWaiting []*v1alpha1.Delegation) queue {
 
 // repliedEntry prefers the job's record of the accepted reply, because anyone could create another reply later.
 func repliedEntry(job, reply *v1alpha1.Delegation) queueEntry {
-	if q := job.Status.LatestQuestion(); q != nil && q.IsReplied() {
+	if q := job.Status.LatestQuestion(); q != nil && q.HasFinalReply() {
 		text := introduceReply(q.Reply.Author) + screen.QuoteReply(q.Reply)
 		return queueEntry{Delegation: job, Since: *q.Reply.Time, Text: strings.TrimSpace(text) + "."}
 	}

@@ -66,11 +66,18 @@ func (v *visit) submitReply(ctx context.Context, name string, form url.Values) e
 	return createReply(ctx, v.client, q, answer)
 }
 
+// sendValueChoice is the choice with which the user states that their input is the value for an untyped question.
+const sendValueChoice = "value"
+
 func parseAnswer(q *compose.Question, form url.Values) (forms.Answer, error) {
 	answer := forms.Answer{
 		Text:     formText(form),
 		Decision: forms.Decision(form.Get("choice")),
 		Values:   fieldValues(q, form),
+	}
+	if answer.Decision == sendValueChoice {
+		answer.Decision = ""
+		answer.Explicit = true
 	}
 	if answer.Decision != "" {
 		return answer, nil

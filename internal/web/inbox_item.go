@@ -175,10 +175,10 @@ func (it *item) HasNextStep() bool {
 	return record.IsFinished(it.Delegation) && len(availableActions(it.Delegation)) > 0
 }
 
-// PreviousReply returns the job's record of the last reply that the agent accepted, or nil.
+// PreviousReply returns the job's record of the last reply that has taken effect, or nil.
 func (it *item) PreviousReply() *v1alpha1.Reply {
 	for _, q := range slices.Backward(it.Status.Questions) {
-		if q.IsReplied() {
+		if q.HasFinalReply() {
 			return q.Reply
 		}
 	}

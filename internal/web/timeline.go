@@ -79,7 +79,7 @@ func turnsOf(d *v1alpha1.Delegation) []turn {
 
 	for _, q := range d.Status.Questions {
 		t := turn{Delegation: d, Time: q.Time, Source: strconv.Itoa(int(q.Number)), Preview: q.Preview, order: q.Number}
-		if q.IsReplied() {
+		if q.HasFinalReply() {
 			t.Reply = q.Reply
 		}
 		turns = append(turns, t)
@@ -155,7 +155,7 @@ func compareTurns(a, b turn) int {
 func hideRepeatedReplies(turns []turn) {
 	accepted := sets.New[types.UID]()
 	for _, t := range turns {
-		if t.Status.Delivery.State == v1alpha1.DeliveryAccepted {
+		if t.Status.Delivery.State == v1alpha1.DeliveryAccepted || t.IsUnsentRejection() {
 			accepted.Insert(t.UID)
 		}
 	}

@@ -81,6 +81,8 @@ type traits struct {
 	asksInHistory bool
 	// asksWithForm makes the agent ask with ADK's tool confirmation. Like ADK, it also continues after any other reply.
 	asksWithForm bool
+	// asksUntyped makes that form the input of an ADK workflow without a schema, whose code takes any text as a yes.
+	asksUntyped bool
 	// approvesNewestCall makes that form kagent-langgraph's, whose decisions name no call.
 	approvesNewestCall bool
 	// private keeps other namespaces from using the RemoteAgent.
@@ -119,9 +121,9 @@ type traits struct {
 
 func (t traits) String() string {
 	return fmt.Sprintf("blocks=%t storesLate=%t rateLimit=%+v deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
-		"hasSessions=%t promisesInCard=%t asksWithForm=%t maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
+		"hasSessions=%t promisesInCard=%t asksWithForm=%t asksUntyped=%t maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
 		t.holdsResponse, t.storesLate, t.rateLimit, t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
-		t.promisesInCard, t.asksWithForm, t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
+		t.promisesInCard, t.asksWithForm, t.asksUntyped, t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
 }
 
 // maxInFlight returns the limit of the agent's RemoteAgent for open sends.

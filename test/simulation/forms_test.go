@@ -261,7 +261,7 @@ func (w *world) replyInWords(name string, job *v1alpha1.Delegation, question *v1
 // asData adds the data part that the plugin would write to an approval, which the manager then sends as it is.
 func (w *world) asData(s *v1alpha1.DelegationSpec) {
 	question := w.get(books, "pay").Status.LatestQuestion()
-	request := forms.ReadQuestion(question, []byte(forms.StoredRequest(question).Text))
+	request := forms.ReadQuestion(question, v1alpha1.TaskStateInputRequired, []byte(forms.StoredRequest(question).Text))
 	encoded := mustGet(request.Encode(forms.Answer{Decision: forms.Approve}))
 	s.Message.Parts = append(s.Message.Parts, encoded.Parts...)
 }
@@ -318,6 +318,9 @@ func (t *task) questionParts() []any {
 	if !t.agent.asksWithForm {
 		return textParts(t.question())
 	}
+	if t.agent.asksUntyped {
+		return t.untypedQuestionParts()
+	}
 
 	mark := "adk_type"
 	if t.agent.approvesNewestCall {
@@ -343,6 +346,10 @@ func formResponse(message gjson.Result) gjson.Result {
 
 // formDecision returns the decision in a message's answer to either form, or "" if it has none.
 func formDecision(message gjson.Result) forms.Decision {
+	if formResponse(message).Get("response.result").Exists() {
+		return forms.Approve // any text is a yes at an untyped question
+	}
+
 	switch formResponse(message).Get("response.confirmed").Raw {
 	case "true":
 		return forms.Approve

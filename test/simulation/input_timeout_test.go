@@ -196,7 +196,7 @@ func (h *history) checkReplyIsInTime(j *job, attempt *version) {
 func (h *history) checkTimeoutSparesReply(j *job, old *v1alpha1.Delegation, v *version) {
 	d := v.delegation
 	wasEnding := old.Status.Delivery.Cancellation != "" || old.Status.Phase.Finished()
-	hasOtherCause := isStopped(d) || d.Spec.ActiveDeadlineSeconds != nil
+	hasOtherCause := isStopped(d) || hasCancelingRejection(d) || d.Spec.ActiveDeadlineSeconds != nil
 	if wasEnding || hasOtherCause || !isCutShort(d) {
 		return
 	}

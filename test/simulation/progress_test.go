@@ -130,7 +130,7 @@ func (h *history) countStoppedJobs(a *agent) (count int) {
 func hasTaskToCancel(d *v1alpha1.Delegation) bool {
 	isCanceledByDeletion := d.DeletionTimestamp != nil && d.Spec.DeletionPolicy != v1alpha1.DeletionOrphan
 	hasTask := d.Spec.Continues == nil && d.Status.TaskID != ""
-	return hasTask && (d.Spec.Cancel || isCanceledByDeletion)
+	return hasTask && (d.Spec.Cancel || isCanceledByDeletion || hasCancelingRejection(d))
 }
 
 func (a *agent) isHealthyDuring(from, to time.Time) bool {

@@ -55,6 +55,7 @@ func inventSchedule(w *world) {
 
 	shared := mayPromiseInCard(w.newDice("card"), inventTraits(d))
 	shared.asksWithForm = w.newDice("form").chance(35)
+	shared.asksUntyped = shared.asksWithForm && w.newDice("untyped").chance(30)
 
 	agents := []*agent{w.startAgent(platform, "shared", shared)}
 	if d.chance(25) {

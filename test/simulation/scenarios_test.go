@@ -89,6 +89,7 @@ func allScenarios() map[string]func(*world) {
 		raiseScenarios(),
 		toolScenarios(),
 		contradictionScenarios(),
+		untypedScenarios,
 		verdictScenarios(),
 		wordsInDoubtScenarios(),
 	)

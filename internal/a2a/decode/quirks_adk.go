@@ -87,3 +87,12 @@ func adkGuardedCall(call Object) (guarded Object, isRequest bool) {
 	}
 	return call.Object("args").Object("originalFunctionCall"), true
 }
+
+// adkCallAwaitingSignIn returns the ID of the call that needs a credential, if the given call is the function with
+// which ADK 2.17 asks for one.
+func adkCallAwaitingSignIn(call Object) string {
+	if call.Text("name") != "adk_request_credential" {
+		return ""
+	}
+	return call.Object("args").Text("functionCallId")
+}

@@ -90,7 +90,8 @@ func (r *Request) addADKCall(fieldName string, call gjson.Result) adkResponder {
 	case call.Get("name").Str == adkCredentialFunction:
 		return r.addADKConsent(fieldName, firstMember(args, "authConfig", "auth_config"))
 	case args.Get("interruptId").Exists():
-		return r.addADKWorkflowInput(fieldName, call)
+		r.addADKWorkflowInput(fieldName, call)
+		return respondWithResult
 	default:
 		r.addADKInput(fieldName, call)
 		return respondWithResult
@@ -202,24 +203,19 @@ func (r *Request) addADKInput(fieldName string, call gjson.Result) {
 
 // addADKWorkflowInput adds the RequestInput of a workflow. Code reads that value instead of a model, and a value of the
 // wrong type fails the task.
-func (r *Request) addADKWorkflowInput(fieldName string, call gjson.Result) adkResponder {
+func (r *Request) addADKWorkflowInput(fieldName string, call gjson.Result) {
 	r.addADKInput(fieldName, call)
 
+	field := &r.Fields[len(r.Fields)-1]
 	declared := parseField(fieldName, call.Get("args.response_schema"), nil)
-	if !declared.isUntyped() && !declared.Multiple {
-		field := &r.Fields[len(r.Fields)-1]
-		field.Type = declared.Type
-		field.Choices = declared.Choices
-		return respondWithResult
+	if declared.isUntyped() || declared.Multiple {
+		field.Type = ""
+		field.sentAsText = true
+		return
 	}
 
-	return func(decision Decision, value any) (object, error) {
-		text, _ := value.(string)
-		if err := refuseNoUnlessJSON(text); err != nil { // ADK parses the text as JSON if it can
-			return nil, err
-		}
-		return respondWithResult(decision, value)
-	}
+	field.Type = declared.Type
+	field.Choices = declared.Choices
 }
 
 func encodeADKResponses(answer *Answer, request *Request, calls []gjson.Result, responders []adkResponder) error {

@@ -102,8 +102,8 @@ type Request struct {
 	// Notes are additional texts to display, such as a hint.
 	Notes []string
 
-	// SendsBoolean is true if the agent takes any value. A Decision is then optional, and is sent as true or false.
-	SendsBoolean bool
+	// ApprovesWithTrue is true if the question is untyped, and the Decision Approve is sent as true.
+	ApprovesWithTrue bool
 	// Empty is true if the question has no text, no form and no attachment.
 	Empty bool
 	// DataOnly is true if the question has nothing but data of no known form, so that a Decision can't be encoded.
@@ -115,6 +115,8 @@ type Request struct {
 	// RejectOnly is true if the question's status allows nothing but a rejection.
 	RejectOnly bool
 
+	// takesAnyValue is true if the question is untyped and has no fields, so that Answer.Text is its value.
+	takesAnyValue bool
 	// needsPerson is true if the agent requires a human to answer.
 	needsPerson bool
 	// checkText is set if the agent reads a text reply itself. It returns an error for a text that must not be sent.
@@ -142,6 +144,9 @@ type Field struct {
 	Multiple bool
 	// Required is true if the field must have a value.
 	Required bool
+
+	// sentAsText is true if the agent takes a string, and parses the JSON in it.
+	sentAsText bool
 }
 
 // Call is a tool call prepared for display. Each field is a single line with invisible characters escaped.

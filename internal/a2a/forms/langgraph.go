@@ -13,8 +13,8 @@ import (
 // langGraph implements the interrupts of LangGraph's Agent Server 0.16, which arrive in an artifact rather than in a
 // status message.
 //
-// The graph's own code interprets the resume value, and would treat the string "reject" as true. A decision is
-// therefore sent as a boolean, unless the interrupt specifies another shape.
+// The graph's own code interprets the resume value, and may treat the string "reject" as true. A decision is therefore
+// sent in the shape that the interrupt specifies. For an interrupt that specifies none, see untyped.go.
 type langGraph struct{}
 
 // resumeFunc converts an answer to the value that resumes the graph.
@@ -117,8 +117,8 @@ func parseValueInterrupt(prompt, schema gjson.Result) (Request, resumeFunc) {
 		request.Approval = true
 	case field.isUntyped():
 		// The value is not presented as a field, so that the user can give either a decision or text.
-		request.SendsBoolean = true
-		request.checkText = refuseNo
+		request.takesAnyValue = true
+		request.ApprovesWithTrue = true
 	default:
 		request.Fields = valueRequest.Fields
 	}

@@ -19,18 +19,11 @@ func TestLangGraphForm(t *testing.T) {
 			answer:      forms.Answer{Text: "false"},
 			wantParts:   `{"data":{"resume":false}}`,
 		},
-		"a rejection is false, not a word": {
+		"an approval is true": {
 			question:    askWithArtifact("Interrupt", interrupt),
 			wantPreview: "Refund order 7?",
-			answer:      reject,
-			wantParts:   `{"data":{"resume":false}}`,
-			wantComment: "Too late",
-		},
-		"a no in words isn't sent to an interrupt without a type": {
-			question:    askWithArtifact("Interrupt", interrupt),
-			wantPreview: "Refund order 7?",
-			answer:      forms.Answer{Text: "No, do not refund"},
-			wantErr:     "may take any text as a yes",
+			answer:      approve,
+			wantParts:   `{"data":{"resume":true}}`,
 		},
 		"each tool call gets a decision": {
 			question:    askAsRecorded(t, "langgraph-0.16-middleware"),
@@ -47,7 +40,7 @@ func TestLangGraphForm(t *testing.T) {
 		"two interrupts are answered by their ids": {
 			question:    askWithArtifact("Interrupt", interrupt, `{"data":{"id":"i-2","value":"Account?"}}`),
 			wantPreview: "Refund order 7?\nAccount?",
-			answer:      forms.Answer{Values: map[string][]string{"i-1": {"true"}, "i-2": {"main"}}},
+			answer:      forms.Answer{Values: map[string][]string{"i-1": {"true"}, "i-2": {"main"}}, Explicit: true},
 			wantParts:   `{"data":{"resume":{"i-1":true,"i-2":"main"}}}`,
 		},
 	})

@@ -6,14 +6,13 @@ package forms
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// This file recognizes the answer to a form in a message, and a rejection, without knowing the question.
+// This file recognizes the answer to a form in a message, without knowing the question.
 
 // HasAnswer reports whether a message has what a framework takes for the answer to its form. Only a reply may send
 // that: ADK 2.17 and Strands 1.72 act on it in any message of the context, even after the asking task was canceled.
@@ -67,59 +66,4 @@ func ApprovesNewestCall(reply v1alpha1.MessageTemplate) bool {
 		decision := kagentDecision(part)
 		return decision == "approve" || decision == "batch"
 	})
-}
-
-// IsRejection reports whether a reply rejects: with the word reject, or with the data that Encode writes for that.
-func IsRejection(reply v1alpha1.MessageTemplate) bool {
-	var data [][]byte
-	for _, part := range reply.Parts {
-		if hasData(part) {
-			data = append(data, part.Data.Raw)
-		}
-	}
-
-	return Rejects(inlineTexts(reply.Parts), data)
-}
-
-// Rejects is like [IsRejection], for the texts and the JSON of the data parts of a message in a task's history.
-func Rejects(texts []string, data [][]byte) bool {
-	firstLine, _, _ := strings.Cut(joinLines(texts), "\n")
-	return ParseDecision(firstLine) == Reject || slices.ContainsFunc(data, hasRejection)
-}
-
-// rejections has the value with which each form rejects, by its path in the data.
-var rejections = map[string]string{
-	"response.confirmed":         "false",    // ADK, and kagent's runtimes that are built on it
-	"decision_type":              `"reject"`, // kagent-langgraph
-	"@this":                      "false",    // LangGraph
-	"decisions.0.type":           `"reject"`, // LangGraph's middleware
-	"interruptResponse.response": "false",    // Strands
-}
-
-func hasRejection(raw []byte) bool {
-	data := gjson.ParseBytes(raw)
-
-	// LangGraph wraps the value, and may address it to an interrupt.
-	if resume := data.Get("resume"); resume.Exists() {
-		data = resume
-		for id, value := range resume.ForEach {
-			if interruptID.MatchString(id.Str) {
-				data = value
-			}
-		}
-	}
-
-	for path, value := range rejections {
-		if data.Get(path).Raw == value {
-			return true
-		}
-	}
-
-	// A schema, such as Mastra's, names the property itself.
-	for name, value := range data.ForEach {
-		if approvalName.MatchString(name.Str) && value.Type == gjson.False {
-			return true
-		}
-	}
-	return false
 }

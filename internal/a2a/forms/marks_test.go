@@ -93,11 +93,8 @@ func TestARejectionIsRecognizedInEachForm(t *testing.T) {
 			assert.Same(t, "error", errors.Join(approveErr, rejectErr), nil)
 			assert.Same(t, "IsRejection of the approval", forms.IsRejection(approval), false)
 			assert.Same(t, "IsRejection of the rejection", forms.IsRejection(rejection), true)
+			assert.Same(t, "IsConsent of the approval", forms.IsConsent(approval), true)
+			assert.Same(t, "IsConsent of the rejection", forms.IsConsent(rejection), false)
 		})
 	}
-}
-
-func TestARejectionInWordsIsRecognized(t *testing.T) {
-	assert.Same(t, "with a reason", forms.IsRejection(words("Reject", "Too late")), true)
-	assert.Same(t, "other words", forms.IsRejection(words("Reject the second row only")), false)
 }

@@ -72,8 +72,12 @@ func (mastra) Read(stored gjson.Result) Request {
 
 	request.encode = request.encodeAsData
 	if !request.hasProperties() {
+		field := parseField("value", schema, nil)
 		request.encode = encodeMastraText
-		request.checkText = parseField("value", schema, nil).checkMastraText
+		request.takesAnyValue = field.isUntyped()
+		if !request.takesAnyValue {
+			request.checkText = field.checkMastraText
+		}
 	}
 	return request.withoutCommentField()
 }
@@ -92,7 +96,7 @@ func (f Field) checkMastraText(text string) error {
 func encodeMastraText(answer *Answer) error {
 	// The tool would treat the string "reject" as true.
 	if answer.Decision != "" {
-		return answerError("decision", "the agent doesn't say how to approve", "provide the value as text or data")
+		return answerError("decision", "the agent doesn't say how to approve", "provide a value or data")
 	}
 
 	return answer.prependTextParts()

@@ -43,13 +43,13 @@ func TestMastraForm(t *testing.T) {
 		"a workflow keeps a member that is bookkeeping only in a tool call": {
 			question:    askWith(`{"data":{"suspendPayload":{"usage":"10 GB"}}}`),
 			wantPreview: `{"usage":"10 GB"}`,
-			answer:      reject,
+			answer:      approve,
 			wantErr:     "doesn't say how to approve",
 		},
 		"a decision isn't guessed without a schema": {
 			question:    askWith(`{"data":{"suspendPayload":{"toolName":"refund","args":{},"suspendPayload":"Why?"}}}`),
 			wantPreview: "Input for refund {}:\nWhy?",
-			answer:      reject,
+			answer:      approve,
 			wantErr:     "doesn't say how to approve",
 		},
 	})

@@ -36,6 +36,9 @@ type Answer struct {
 	Values map[string][]string
 	// Text answers a plain question or a form's only field. Otherwise it is the reason for a rejection.
 	Text string
+	// Explicit is true if the user has stated that Text and Values are values. An untyped question then takes text that
+	// isn't JSON as a string.
+	Explicit bool
 	// Message holds additional parts and metadata. Without a Decision or Values, it may be a handwritten reply.
 	Message v1alpha1.MessageTemplate
 	// Author is the replying user. It may be empty in a manifest that is generated for Git.
@@ -58,7 +61,15 @@ func (r *Request) Encode(answer Answer) (v1alpha1.MessageTemplate, error) {
 	if r.RejectOnly && !answer.rejects() {
 		return answer.Message, ErrRejectOnly
 	}
+	if rejection := r.rejectionInWords(answer); rejection != nil {
+		err := rejection.prependTextParts()
+		return rejection.Message, err
+	}
+
 	if err := r.normalizeAnswer(&answer); err != nil {
+		return answer.Message, err
+	}
+	if err := r.resolveUntypedValues(&answer); err != nil {
 		return answer.Message, err
 	}
 
@@ -281,14 +292,8 @@ func (r *Request) fieldValues(answer *Answer, handwritten *apiextensionsv1.JSON)
 func (f Field) parseValues(texts []string) ([]any, error) {
 	var values []any
 	for _, text := range texts {
-		if f.isUntyped() {
-			if err := refuseNoUnlessJSON(text); err != nil {
-				return nil, err
-			}
-		}
-
 		validJSON := json.Valid([]byte(text))
-		if f.Type == "string" || (f.Type == "" && !validJSON) {
+		if f.Type == "string" || f.sentAsText || (f.Type == "" && !validJSON) {
 			values = append(values, text)
 			continue
 		}

@@ -80,7 +80,8 @@ func TestAQuestionWithOnlyDataTakesNoDecision(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			task := readTask(t, tc.question)
-			request := forms.ReadQuestion(&v1alpha1.Question{Preview: task.Message, DataOnly: task.AsksWithDataOnly()}, nil)
+			question := &v1alpha1.Question{Preview: task.Message, DataOnly: task.AsksWithDataOnly()}
+			request := forms.ReadQuestion(question, task.State, nil)
 
 			_, err := request.Encode(tc.answer)
 

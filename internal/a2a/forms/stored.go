@@ -25,8 +25,8 @@ func StoredRequest(question *v1alpha1.Question) *v1alpha1.ArtifactStatus {
 }
 
 // ReadQuestion returns what a question asks for. content is that of its [StoredRequest], and nil if there is none or if
-// it is unreadable.
-func ReadQuestion(question *v1alpha1.Question, content []byte) Request {
+// it is unreadable. state is that of the task.
+func ReadQuestion(question *v1alpha1.Question, state v1alpha1.TaskState, content []byte) Request {
 	if entry := StoredRequest(question); entry != nil {
 		request := Read(ByFilename(entry.Name), content)
 		if question.RejectOnly {
@@ -41,7 +41,8 @@ func ReadQuestion(question *v1alpha1.Question, content []byte) Request {
 	}
 
 	if strings.TrimSpace(question.Preview) == "" && !slices.ContainsFunc(question.Output(), hasContent) {
-		return Request{Empty: true, checkText: refuseBlindDecision}
+		// A request for credentials decides nothing, so it takes any text, such as that the user has signed in.
+		return Request{Empty: true, takesAnyValue: state != v1alpha1.TaskStateAuthRequired}
 	}
 	if question.DataOnly {
 		return Request{DataOnly: true, checkText: refuseDecision}

@@ -33,7 +33,7 @@ func TestStrandsForm(t *testing.T) {
 		"a custom interrupt takes a value": {
 			question:    askWith(`{"data":{"interrupts":[{"interruptId":"i-1","name":"limit","reason":{"max":5}}]}}`),
 			wantPreview: `limit: {"max":5}`,
-			answer:      forms.Answer{Text: "y"},
+			answer:      forms.Answer{Text: "y", Explicit: true},
 			wantParts:   `{"data":{"interruptResponse":{"interruptId":"i-1","response":"y"}}}`,
 		},
 	})

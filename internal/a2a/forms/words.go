@@ -4,13 +4,9 @@
 package forms
 
 import (
-	"encoding/json"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -21,7 +17,8 @@ import (
 //	asks for an approval       approve alone, or reject with a reason in further parts
 //	has one field with a type  are that field's value
 //	has only unknown data      are sent as written, unless they are approve or reject
-//	takes text                 are sent as written, unless the agent may take a no for a yes
+//	is untyped                 are approve, reject or a JSON value; see untyped.go
+//	takes text                 are sent as written
 
 var (
 	errNotADecision = errors.New("the agent asks for approval; " +
@@ -34,17 +31,9 @@ var (
 		"write the data part that the agent expects")
 	errNoPerson = errors.New("the agent requires a human reply; set spec.author to your user name")
 
-	errUnsafeNo = errors.New("the question doesn't say how to refuse, and the agent may take any text as a yes; " +
-		"cancel the job, or send the data that the agent's code expects")
-	errBlindApproval = errors.New("the question is empty, so there is nothing to approve; " +
-		"reply with the text or data that the agent expects")
 	errUnknownForm = errors.New("the question is data of an unknown form, so its agent may ignore approve and reject; " +
 		"reply with the data that it expects, or have the agent add a text to its question")
 )
-
-// evidentNo matches a text that begins with a refusal. It catches slips; no list of words can be complete.
-var evidentNo = regexp.MustCompile(
-	`(?i)^[^\pL\pN]*(no?|nope|false|reject(ed)?|den(y|ied)|declined?|cancel|stop|don['’]?t|do not)([^\pL\pN]|$)`)
 
 // ParseDecision returns the Decision that a word names, in any case. It returns "" for any other text.
 func ParseDecision(word string) Decision {
@@ -62,10 +51,14 @@ func HasPayload(reply v1alpha1.MessageTemplate) bool {
 }
 
 // EncodeWords returns the message to send for a manifest's reply that has no payload. author is its spec.author. If the
-// reply doesn't fit the request, the error gives the cause and the remedy.
+// reply doesn't fit the request, the error gives the cause and the remedy. Check [Request.CancelsTask] first.
 func (r *Request) EncodeWords(reply v1alpha1.MessageTemplate, author string) (v1alpha1.MessageTemplate, error) {
+	if r.Empty && r.Untyped() {
+		return encodeForEmptyQuestion(reply)
+	}
+
 	answer, err := r.parseWords(reply.Parts)
-	if err != nil && r.takesAsWritten(reply) {
+	if err != nil && r.takesAsWritten() {
 		return reply, r.checkTexts(reply)
 	}
 	if err != nil {
@@ -110,8 +103,7 @@ func (r *Request) parseWords(parts []v1alpha1.Part) (Answer, error) {
 		return parseApproval(texts[0], texts[1:])
 	}
 
-	hasOneTypedField := len(r.Fields) == 1 && !r.Fields[0].isUntyped()
-	if hasOneTypedField {
+	if len(r.Fields) == 1 || r.takesAnyValue {
 		return Answer{Text: joinLines(texts)}, nil
 	}
 	return Answer{}, errNeedsData
@@ -128,46 +120,25 @@ func parseApproval(word string, further []string) (Answer, error) {
 }
 
 // takesAsWritten reports whether the agent reads a reply without a payload itself.
-func (r *Request) takesAsWritten(reply v1alpha1.MessageTemplate) bool {
-	if r.SendsBoolean {
-		return len(inlineTexts(reply.Parts)) == len(reply.Parts) // any other part could hide a no
-	}
+func (r *Request) takesAsWritten() bool {
 	return r.encode == nil || r.checkText != nil
 }
 
 // checkTexts returns an error if the agent may misread the words of a message that is about to be sent.
 func (r *Request) checkTexts(message v1alpha1.MessageTemplate) error {
-	if r.checkText == nil || HasPayload(message) {
+	switch {
+	case HasPayload(message):
+		return nil
+	case r.takesAnyValue:
+		return r.checkUntypedText(message)
+	case r.checkText != nil:
+		return r.checkText(joinLines(inlineTexts(message.Parts)))
+	default:
 		return nil
 	}
-	return r.checkText(joinLines(inlineTexts(message.Parts)))
 }
 
 func acceptAnyText(string) error { return nil }
-
-// refuseNo is for code that may test a text for truth, so that even "reject" counts as a yes.
-func refuseNo(text string) error {
-	if evidentNo.MatchString(text) {
-		return errUnsafeNo
-	}
-	return nil
-}
-
-// refuseNoUnlessJSON is like refuseNo, for code that gets a text such as false as the JSON value.
-func refuseNoUnlessJSON(text string) error {
-	if json.Valid([]byte(text)) && gjson.Parse(text).Type != gjson.String {
-		return nil
-	}
-	return refuseNo(text)
-}
-
-// refuseBlindDecision is for an empty question, which may be a form whose only copy was in a lost response.
-func refuseBlindDecision(text string) error {
-	if ParseDecision(text) == Approve {
-		return errBlindApproval
-	}
-	return refuseNo(text)
-}
 
 // refuseDecision is for a form that this package doesn't know. kagent 0.10 takes the word approve for a new request,
 // and completes the task without the tool.

@@ -98,10 +98,6 @@ func TestWordsAreSentAsWrittenIfTheAgentReadsThem(t *testing.T) {
 		question string
 		reply    v1alpha1.MessageTemplate
 	}{
-		"an interrupt without a type takes a word that only begins like a no": {
-			question: askAsRecorded(t, "langgraph-0.16-untyped"),
-			reply:    words("Nürnberg"),
-		},
 		"a flat schema takes words that are no decision": {
 			question: askWith(`{"data":` + approvalSchema + `}`),
 			reply:    words("No, only half"),
@@ -160,16 +156,6 @@ func TestWordsThatDoNotFitTheFormAreRefused(t *testing.T) {
 			reply:    words("https://shop.example.com/back?code=7&state=other"),
 			wantErr:  "reply with the URL",
 		},
-		"an ADK workflow without a schema gets no refusal": {
-			question: askAsRecorded(t, "adk-2.17-untyped-input"),
-			reply:    words("reject"),
-			wantErr:  "cancel the job",
-		},
-		"a refusal in quotation marks is still a text": {
-			question: askAsRecorded(t, "adk-2.17-untyped-input"),
-			reply:    words(`"no"`),
-			wantErr:  "cancel the job",
-		},
 		"an ADK workflow gets only a value of its schema's type": {
 			question: askAsRecorded(t, "adk-2.17-boolean-input"),
 			reply:    words("approve"),
@@ -185,30 +171,10 @@ func TestWordsThatDoNotFitTheFormAreRefused(t *testing.T) {
 			reply:    words("many"),
 			wantErr:  "isn't of type integer",
 		},
-		"an interrupt without a type gets no refusal": {
-			question: askAsRecorded(t, "langgraph-0.16-untyped"),
-			reply:    words("reject"),
-			wantErr:  "cancel the job",
-		},
-		"an interrupt without a type gets no false, which would be a string": {
-			question: askAsRecorded(t, "langgraph-0.16-untyped"),
-			reply:    words("false"),
-			wantErr:  "cancel the job",
-		},
 		"an interrupt without a type gets no text that can't be checked": {
 			question: askAsRecorded(t, "langgraph-0.16-untyped"),
 			reply:    wordsFromConfigMap(),
 			wantErr:  "inline text",
-		},
-		"a Mastra tool without a schema gets no refusal": {
-			question: askWith(`{"data":{"suspendPayload":{"ask":"Pay?"}}}`),
-			reply:    words("no"),
-			wantErr:  "cancel the job",
-		},
-		"a tool's own interrupt at Strands needs data": {
-			question: askWith(`{"data":{"interrupts":[{"interruptId":"i","name":"ask","reason":"Pay?"}]}}`),
-			reply:    words("reject"),
-			wantErr:  "write the data part",
 		},
 		"a reply without an author isn't from a person": {
 			question: askForAPerson(),
@@ -239,13 +205,6 @@ func TestWordsForAQuestionWithoutAReadableForm(t *testing.T) {
 			question: v1alpha1.Question{Preview: "Pay?"},
 			text:     "no",
 		},
-		"an empty question takes other words": {
-			text: "Leeds",
-		},
-		"an empty question takes no refusal": {
-			text:    "reject",
-			wantErr: "cancel the job",
-		},
 		"an empty question takes no approval": {
 			text:    "approve",
 			wantErr: "nothing to approve",
@@ -266,7 +225,7 @@ func TestWordsForAQuestionWithoutAReadableForm(t *testing.T) {
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			request := forms.ReadQuestion(&tc.question, nil)
+			request := forms.ReadQuestion(&tc.question, v1alpha1.TaskStateInputRequired, nil)
 
 			message, err := request.EncodeWords(words(tc.text), "anna")
 
@@ -278,14 +237,6 @@ func TestWordsForAQuestionWithoutAReadableForm(t *testing.T) {
 			assert.Equal(t, "message", message, words(tc.text))
 		})
 	}
-}
-
-func TestEmptyQuestionCannotBeRejected(t *testing.T) {
-	request := forms.ReadQuestion(&v1alpha1.Question{}, nil)
-
-	_, err := request.Encode(reject)
-
-	assert.Contains(t, "error", fmt.Sprint(err), "cancel the job")
 }
 
 func words(texts ...string) v1alpha1.MessageTemplate {

@@ -104,6 +104,7 @@ func (s *sim) checkSend(attempt *sendAttempt) {
 
 	s.checkCall(attempt.replica, attempt.id, attempt.decidedOn, wire.SendMessage)
 	s.checkJournaled(attempt, d)
+	s.checkRejectionIsWithheld(attempt, d)
 	s.checkOneBody(attempt)
 	s.checkOneInDoubt(attempt, d)
 	s.checkNotAfter(attempt, d)

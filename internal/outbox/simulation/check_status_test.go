@@ -22,6 +22,7 @@ func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 	s.checkDoubtIsReal(write, old, next)
 	s.checkOwnResult(write, old, next)
 	s.checkTaskEnd(write, old, next)
+	s.checkEndAfterRejection(old, next)
 	s.checkEvidence(old, next)
 	s.checkOverruleKept(old, next)
 	s.checkFailureAfterWork(old, next)
@@ -240,6 +241,8 @@ func (s *sim) checkTaskEnd(write *writeRequest, old, next *v1alpha1.Delegation) 
 		s.checkNoRetryMissed(next, task)
 	case next.Status.Reason() == v1alpha1.ReasonTaskNotFound:
 		s.checkTaskIsLost(next, task)
+	case hasCancelingRejection(next):
+		// No deadline has ended it.
 	default:
 		uptime := s.elapsed - write.replica.startedAt
 		wasDecidedEarlier := record.Read(old).End != nil // perhaps by another process

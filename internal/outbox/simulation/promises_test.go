@@ -27,6 +27,7 @@ const (
 	promiseJournalFirst = "the journal comes before the first byte"
 	promiseTruth        = "what the status says is true"
 	promiseInTime       = "nothing is sent after its deadline"
+	promiseWithheld     = "the rejection of an untyped question ends the job, and is never sent"
 	promiseCanceled     = "a deleted Delegation's task is canceled"
 	promiseQuestion     = "P9: a reply reaches only its question"
 	promiseResult       = "P8: a result in the response to a reply is kept"

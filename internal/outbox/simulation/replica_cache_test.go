@@ -172,6 +172,7 @@ func (r *fakeReplica) claimingReply(job *v1alpha1.Delegation, get func(name stri
 func (s *sim) body(id int, envelope record.Envelope) outbox.Body {
 	parts := s.server.objects[id].lastKnown().Spec.Message.Parts
 	body := outbox.Body{Content: wire.Content{Message: *parts[0].Text}, Rejection: s.facts[id].rejects}
+	body.CancelsTask = s.cancelsTask(id)
 
 	if len(parts) > 1 {
 		version := s.facts[id].inputVersion

@@ -182,6 +182,35 @@ var (
 		message: "the agent has accepted the reply. Delegation {target} shows the job's progress",
 	}
 
+	RejectionNotSent = Template{
+		reason:  v1alpha1.ReasonCompleted,
+		phase:   v1alpha1.PhaseCompleted,
+		summary: "the rejection cancels the task",
+		message: "the rejection cancels the task. Nothing was sent, because the agent may take any answer to an " +
+			"untyped question as a yes. Delegation {target} shows the job's outcome",
+	}
+
+	CancelingAfterRejection = Template{
+		reason:  v1alpha1.ReasonCanceling,
+		summary: "canceling after the rejection by reply {reply}",
+		message: "reply {reply} has rejected the question, so the operator asks the agent to cancel the task",
+	}
+
+	CanceledByRejection = Template{
+		reason:  v1alpha1.ReasonApprovalRejected,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "rejected by {reply}",
+		message: "rejected by {reply}: the task {state} at its question. Work that it did before isn't undone",
+	}
+
+	RejectedAndLeftOpen = Template{
+		reason:  v1alpha1.ReasonApprovalRejected,
+		phase:   v1alpha1.PhaseFailed,
+		summary: "rejected by {reply}; its question stays open at the agent",
+		message: "rejected by {reply}: the agent didn't cancel the task, so its question stays open there and blocks " +
+			"its context. Work that the task did before isn't undone",
+	}
+
 	ReplyStartedTask = Template{
 		reason:  v1alpha1.ReasonOtherTaskStarted,
 		phase:   v1alpha1.PhaseCompleted,

@@ -178,7 +178,7 @@ func (q *Question) readRequest(stored *v1alpha1.Question) {
 		}
 	}
 
-	q.Request = forms.ReadQuestion(stored, content)
+	q.Request = forms.ReadQuestion(stored, q.Delegation.Status.State, content)
 }
 
 // findReply sets Reply, or else freeName. All clients try the same names in the same order, so the API server accepts
@@ -224,7 +224,7 @@ func (q *Question) Check(digest string) error {
 	switch {
 	case record.IsFinished(d):
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrEnded)
-	case d.Spec.Cancel, d.DeletionTimestamp != nil:
+	case d.Spec.Cancel, d.DeletionTimestamp != nil, record.IsCanceledByRejection(&d.Status):
 		return fmt.Errorf("%s is being canceled, and %w", d.Name, ErrEnded)
 	case q.Number == 0:
 		return fmt.Errorf("%s is %s, and %w", d.Name, phase, ErrNotAsked)

@@ -101,6 +101,8 @@ func describeCompletion(d *v1alpha1.Delegation) string {
 		return "results expired"
 	case len(status.Artifacts) > 0:
 		return Count(len(status.Artifacts), "artifact")
+	case d.IsUnsentRejection():
+		return join(" from ", "rejection", d.Spec.Author) + " cancels the task: " + describeMessage(d)
 	case d.Spec.Continues != nil: // the text comes last, so that it can't imitate the author
 		return join(" from ", "accepted", d.Spec.Author) + ": " + describeMessage(d)
 	}

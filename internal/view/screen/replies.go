@@ -19,7 +19,7 @@ type ListedReply struct {
 	Namespace       string `json:"namespace"`
 	// Job is the name of the Delegation that asked.
 	Job string `json:"job"`
-	// Phase is the reply's phase, which is Completed once the agent has accepted it.
+	// Phase is the reply's phase, which is Completed once the agent has accepted it, or it cancels the task.
 	Phase string `json:"phase"`
 	// Question is the beginning of the question's text. It is empty if the job no longer has the question.
 	Question string `json:"question"`
@@ -35,7 +35,7 @@ func ListReplies(list []*v1alpha1.Delegation) []ListedReply {
 	for _, job := range list {
 		for _, q := range job.Status.Questions {
 			questions[questionKey{job.Namespace, job.Name, q.Digest}] = q
-			if q.IsReplied() {
+			if q.HasFinalReply() {
 				replies = append(replies, ListedReply{q.Reply, job.Namespace, job.Name, string(v1alpha1.PhaseCompleted), q.Preview})
 			}
 		}
@@ -48,7 +48,7 @@ func ListReplies(list []*v1alpha1.Delegation) []ListedReply {
 		}
 
 		q := questions[questionKey{d.Namespace, to.Name, to.Digest}]
-		if q.IsReplied() && q.Reply.Name == d.Name { // a restore changes the UID
+		if q.HasFinalReply() && q.Reply.Name == d.Name { // a restore changes the UID
 			continue
 		}
 

@@ -144,6 +144,8 @@ func questionEvents(q *v1alpha1.Question) []Event {
 	who := q.Reply.Name + " by " + userName(q.Reply.Author)
 	if q.Reply.Time == nil {
 		who += ", not confirmed by the agent"
+	} else if q.CancelsTask() {
+		who += ", which cancels the task"
 	}
 
 	return []Event{asked, {ptr.Deref(q.Reply.Time, metav1.Time{}).Time, "replied", join(": ", who, QuoteReply(q.Reply))}}

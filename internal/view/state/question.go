@@ -85,6 +85,9 @@ func WithPendingReply(job *v1alpha1.Delegation, candidates []*v1alpha1.Delegatio
 
 // HasClaim reports whether a claim is still valid. holder is the Delegation that the claim names, or nil if it is gone.
 func HasClaim(holder *v1alpha1.Delegation, claim *v1alpha1.Reply) bool {
+	if claim.CancelsTask {
+		return true
+	}
 	if holder == nil || holder.UID != claim.UID {
 		return false
 	}

@@ -1,0 +1,152 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package forms
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// This file recognizes a rejection and a consent without knowing the question. A reply may be neither: a plain no also
+// answers "Gift wrap?".
+
+var (
+	// rejectWord matches "reject", "Rejected." and "reject, too much", but not the order "reject the late claims".
+	rejectWord = regexp.MustCompile(`(?i)^"?reject(ed)?\s*(\pP|$)`)
+	// plainYes matches a yes without a condition. A word that it lacks errs on the safe side.
+	plainYes = regexp.MustCompile(`(?i)^"?(approved?|yes|y|ok|okay|true)[.!]*"?$`)
+)
+
+// answerPaths lead to the answer in the data of each form.
+var answerPaths = []string{
+	"response.confirmed",         // ADK, and kagent's runtimes that are built on it
+	"decision_type",              // kagent-langgraph
+	"@this",                      // LangGraph
+	"decisions.0.type",           // LangGraph's middleware
+	"interruptResponse.response", // Strands
+}
+
+// IsRejection reports whether a reply rejects: with the word reject, or with a form's answer of false or "reject".
+func IsRejection(reply v1alpha1.MessageTemplate) bool {
+	return Rejects(inlineTexts(reply.Parts), inlineData(reply.Parts))
+}
+
+// Rejects is like [IsRejection], for the texts and the JSON of the data parts of a message in a task's history.
+func Rejects(texts []string, data [][]byte) bool {
+	return beginsWithReject(joinLines(texts)) || slices.ContainsFunc(findAnswers(data), isNegative)
+}
+
+// IsConsent reports whether a reply is an approval, a plain yes, or the response to ADK's request to sign in.
+func IsConsent(reply v1alpha1.MessageTemplate) bool {
+	return Consents(inlineTexts(reply.Parts), inlineData(reply.Parts))
+}
+
+// Consents is like [IsConsent], for the texts and the JSON of the data parts of a message in a task's history.
+func Consents(texts []string, data [][]byte) bool {
+	if slices.ContainsFunc(data, isSignIn) {
+		return true
+	}
+
+	answers := findAnswers(data)
+	if len(answers) == 0 {
+		return plainYes.MatchString(joinLines(texts))
+	}
+
+	isNoYes := func(answer gjson.Result) bool { return !plainYes.MatchString(strings.TrimSpace(answer.String())) }
+	return !slices.ContainsFunc(answers, isNoYes)
+}
+
+// RejectsInWords reports whether a reply's text begins with the word reject, as opposed to the JSON value "reject".
+func RejectsInWords(reply v1alpha1.MessageTemplate) bool {
+	return isRejectWord(joinLines(inlineTexts(reply.Parts)))
+}
+
+func isRejectWord(text string) bool {
+	return beginsWithReject(text) && !json.Valid([]byte(text))
+}
+
+func beginsWithReject(text string) bool {
+	firstLine, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	return rejectWord.MatchString(firstLine)
+}
+
+func isNegative(answer gjson.Result) bool {
+	return answer.Type == gjson.False || beginsWithReject(answer.Str)
+}
+
+func isSignIn(data []byte) bool {
+	return gjson.GetBytes(data, "name").Str == adkCredentialFunction
+}
+
+// findAnswers returns the decisions and the single values that the data parts of a reply give to a form.
+func findAnswers(data [][]byte) []gjson.Result {
+	var answers []gjson.Result
+	for _, raw := range data {
+		for _, value := range unwrapResume(gjson.ParseBytes(raw)) {
+			answers = append(answers, answersIn(value)...)
+		}
+	}
+	return answers
+}
+
+// unwrapResume returns the values with which data resumes LangGraph's interrupts, or else the data itself.
+func unwrapResume(data gjson.Result) []gjson.Result {
+	resume := data.Get("resume")
+	if !resume.Exists() {
+		return []gjson.Result{data}
+	}
+
+	var addressed []gjson.Result
+	for id, value := range resume.ForEach {
+		if interruptID.MatchString(id.Str) {
+			addressed = append(addressed, value)
+		}
+	}
+
+	if len(addressed) == 0 {
+		return []gjson.Result{resume}
+	}
+	return addressed
+}
+
+func answersIn(data gjson.Result) []gjson.Result {
+	var answers []gjson.Result
+	for _, path := range answerPaths {
+		if answer := data.Get(path); answer.Exists() && !answer.IsObject() {
+			answers = append(answers, answer)
+		}
+	}
+
+	// An ADK workflow parses a text as JSON if it can. If it has asked for a boolean, false needn't refuse anything.
+	result := data.Get("response.result")
+	if json.Valid([]byte(result.Str)) {
+		answers = append(answers, gjson.Parse(result.Str))
+	} else if result.Exists() && result.Type != gjson.False {
+		answers = append(answers, result)
+	}
+
+	// A schema, such as Mastra's, names the property itself.
+	for name, value := range data.ForEach {
+		if approvalName.MatchString(name.Str) && value.IsBool() {
+			answers = append(answers, value)
+		}
+	}
+	return answers
+}
+
+func inlineData(parts []v1alpha1.Part) [][]byte {
+	var data [][]byte
+	for _, part := range parts {
+		if hasData(part) {
+			data = append(data, part.Data.Raw)
+		}
+	}
+	return data
+}
