@@ -50,6 +50,10 @@ type toolCall struct {
 	turn int
 	// round counts the model's steps. Calls that it has made at once share a round, since their order means nothing.
 	round int
+	// firstTurn is like turn, for the first report.
+	firstTurn int
+	// askedForApproval is true if the framework has asked for the call's approval, and so reports a refusal itself.
+	askedForApproval bool
 }
 
 // toolCalls returns the calls that may have run for the job's task, in order. Each is either started or returned.
@@ -86,6 +90,7 @@ func mergeReports(reports []wire.ToolReport) []toolCall {
 
 	for _, report := range reports {
 		next := readReport(report)
+		next.firstTurn = next.turn
 		if next.name == "" {
 			continue
 		}
@@ -128,6 +133,9 @@ func (c toolCall) isContinuedBy(next toolCall) bool {
 
 // advance returns the call after a report that continues it.
 func (c toolCall) advance(next toolCall) toolCall {
+	next.firstTurn = c.firstTurn
+	next.askedForApproval = c.askedForApproval || c.stage == awaitingApproval
+
 	if c.stage == awaitingApproval {
 		hasRun := next.stage == returned && c.turn < next.turn
 		if !hasRun && next.stage != rejected {
@@ -145,6 +153,7 @@ func (c toolCall) advance(next toolCall) toolCall {
 // toolReports returns the framework's reports about the job's task: those in the history, then those in the results.
 func (r Response) toolReports() []wire.ToolReport {
 	reports := r.reportsInHistory()
+	inHistory := len(reports)
 
 	for _, part := range r.partsOutsideHistory() {
 		report := wire.ToolReport{UserMessages: r.lastTurn()}
@@ -159,6 +168,8 @@ func (r Response) toolReports() []wire.ToolReport {
 		}
 		reports = append(reports, report)
 	}
+
+	markSignInPlaceholders(reports, inHistory)
 	return reports
 }
 

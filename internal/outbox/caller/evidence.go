@@ -33,6 +33,7 @@ func (m *Memory) GatherEvidence(d *v1alpha1.Delegation, targets record.Targets) 
 
 func readEvidence(job *v1alpha1.Delegation, result *outbox.CallResult) *outbox.Evidence {
 	response := expect.NewResponse(&result.Result, record.Read(job).SentMessageID())
+	response.Questions = job.Status.Questions
 
 	evidence := &outbox.Evidence{
 		Generation:    job.Generation,

@@ -1,0 +1,84 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package expect
+
+import (
+	"slices"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+)
+
+// This file deals with calls that were open during a question. A tool that asks the user itself returns normally after
+// a no, so its name is evidence only if the reply was an approval, a plain yes or a sign-in.
+
+// lacksConsent reports whether a call was open during a question that got any other reply. Rejections are left to the
+// caller of [Check].
+func (r Response) lacksConsent(call toolCall) bool {
+	if r.Task == nil || call.askedForApproval {
+		return false
+	}
+
+	// LangGraph's Agent Server 0.16 shows neither the replies nor when a call began, so any call may have been open.
+	if r.Task.HidesReplies {
+		return slices.ContainsFunc(r.Questions, func(question v1alpha1.Question) bool {
+			return question.Reply != nil && question.Reply.LacksConsent
+		})
+	}
+
+	for turn := call.firstTurn; turn < call.turn; turn++ {
+		if r.Task.UserMessages[turn].LacksConsent && !r.hasRecordedConsent(turn) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasRecordedConsent reports whether the status vouches for a user message. Only the status can tell that a text was a
+// credential.
+func (r Response) hasRecordedConsent(index int) bool {
+	own := r.Task.IndexOfUserMessage(r.messageID)
+
+	return own >= 0 && slices.ContainsFunc(r.Questions, func(question v1alpha1.Question) bool {
+		isAnswered := int(question.Number) == index-own && !question.Internal.NumberUncertain
+		return isAnswered && question.Reply != nil && !question.Reply.LacksConsent
+	})
+}
+
+// markSignInPlaceholders marks what a tool returns instead of doing its work while it lacks a credential. The tool
+// chooses those words itself, so only the request to sign in identifies them. The first inHistory reports are those of
+// the history; the turn of the others is unknown.
+func markSignInPlaceholders(reports []wire.ToolReport, inHistory int) {
+	// requests has the turns in which each call has asked for a sign-in, until their placeholders are found.
+	requests := map[string][]int{}
+	requestIDs := map[string]bool{} // a request may be both in the history and in an artifact
+	for _, report := range reports {
+		if id := report.Call.SignInFor; id != "" && !requestIDs[report.Call.ID] {
+			requestIDs[report.Call.ID] = true
+			requests[id] = append(requests[id], report.UserMessages)
+		}
+	}
+	if len(requests) == 0 {
+		return
+	}
+
+	// After a sign-in that has failed, the tool returns its placeholder again.
+	placeholders := map[callKey]string{}
+	for i, report := range reports {
+		if report.Result == nil {
+			continue
+		}
+
+		result := readResult(report)
+		turns := requests[result.id]
+		followsRequest := len(turns) > 0 && (i >= inHistory || turns[0] == report.UserMessages)
+		if followsRequest {
+			requests[result.id] = turns[1:]
+			placeholders[result.callKey] = result.value.Raw
+		}
+
+		placeholder, isKnown := placeholders[result.callKey]
+		reports[i].Placeholder = isKnown && placeholder == result.value.Raw
+	}
+}
