@@ -5,6 +5,7 @@ package delegation
 
 import (
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
@@ -25,7 +26,7 @@ func TestWordsInDoubtKeepTheirEncodingAtAnUntypedQuestion(t *testing.T) {
 			reply.Spec.Message.Parts = []v1alpha1.Part{{Text: &text}}
 			attempted, err := message.BuildAs(reply, reply.Spec.JobSpec, envelope, nil)
 			assert.Same(t, "error of the first build", err, nil)
-			attempt := &record.Attempt{Number: 1, Body: attempted.Digest}
+			attempt := &record.Attempt{Number: 1, Deadline: time.Now(), Body: attempted.Digest}
 			assert.Same(t, "error of the journal", record.SetJournal(reply, record.Journal{Attempt: attempt}), nil)
 
 			inputs := &inputReader{delegation: reply}
