@@ -200,7 +200,7 @@ var (
 		reason:  v1alpha1.ReasonApprovalRejected,
 		phase:   v1alpha1.PhaseFailed,
 		summary: "rejected by {reply}",
-		message: "rejected by {reply}: the task {state} at its question. Work that it did before isn't undone",
+		message: "rejected by {reply}: the task {state} at its question, which doesn't undo earlier work",
 	}
 
 	RejectedAndLeftOpen = Template{
@@ -208,7 +208,7 @@ var (
 		phase:   v1alpha1.PhaseFailed,
 		summary: "rejected by {reply}; its question stays open at the agent",
 		message: "rejected by {reply}: the agent didn't cancel the task, so its question stays open there and blocks " +
-			"its context. Work that the task did before isn't undone",
+			"its context. Earlier work isn't undone",
 	}
 
 	ReplyStartedTask = Template{
