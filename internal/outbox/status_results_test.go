@@ -47,6 +47,7 @@ func TestAJobWhoseResultIsMissing(t *testing.T) {
 	t.Run("passes no success on if its task is gone", func(t *testing.T) {
 		w := resumeAfterDeletion(lackResult(t))
 
+		w.LosesResults = true
 		w.Respond(wire.GetTask, wire.Absent)
 		w.Settle()
 
@@ -72,6 +73,7 @@ func TestAReceiptPassesItsSuccessOnWithoutTheResult(t *testing.T) {
 			edit(w.Related.Receipt)
 			resumeFromReceipt(w)
 
+			w.LosesResults = true
 			w.Respond(wire.GetTask, wire.Absent)
 			w.Settle()
 
