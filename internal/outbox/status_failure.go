@@ -27,7 +27,7 @@ func (s *statusDraft) completeFailure(report record.Report) record.Report {
 	namesWork := report.Reason == v1alpha1.ReasonFailedAfterWork || strings.HasSuffix(report.Summary, work)
 	if len(s.Tools) > 0 && !namesWork {
 		report.Summary = strings.TrimPrefix(report.Summary+"; "+work, "; ")
-		report.Message = text.AppendSentence(report.Message, "Before that, "+work)
+		report.Message = text.AppendSentence(report.Message, "The tool "+work)
 	}
 
 	if obstacle := dec.describeRetryObstacle(s, report.Reason); obstacle != "" {
