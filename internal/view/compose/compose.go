@@ -72,13 +72,15 @@ func Find(ctx context.Context, c client.Reader, namespace, name string) (*v1alph
 	return d, nil
 }
 
-// Refine makes d a refinement of target: it goes to the same agent, and its results are confidential if the target's
-// are.
+// Refine makes d a refinement of target: it goes to the same agent, and its results are stored like the target's,
+// because they are likely to repeat them.
 func Refine(d, target *v1alpha1.Delegation) {
 	d.Spec.AgentRef = target.Spec.AgentRef
 	d.Spec.Refines = []v1alpha1.DelegationReference{{Name: target.Name}}
-	if target.Spec.Output.Store == v1alpha1.OutputBucket {
-		d.Spec.Output.Store = v1alpha1.OutputBucket
+
+	d.Spec.Output = *target.Spec.Output.DeepCopy()
+	if d.Spec.Output.Store == v1alpha1.OutputConfigMap {
+		d.Spec.Output.Store = "" // a manifest omits the default
 	}
 }
 
