@@ -285,18 +285,12 @@ spec:
     expression: dyn(object.metadata).?labels.orValue({})
   - name: annotations
     expression: dyn(object.metadata).?annotations.orValue({})
-  # A schedule's run comes from no manifest. A Delegation that is created with spec.attempted comes from a backup, and
-  # refusing it would lose the record of what was sent.
-  - name: isNewManifest
-    expression: >-
-      oldObject == null && !('a2a.delegation.dev/schedule' in variables.labels)
-      && variables.spec.?attempted.orValue(false) == false
-  - name: isNewDelegation
-    expression: variables.isNewManifest && request.resource.resource == 'delegations'
+  - name: fieldManagers
+    expression: dyn(object.metadata).?managedFields.orValue([]).map(e, e.?manager.orValue(''))
   - name: isFromArgoCD
     expression: >-
       variables.annotations[?'argocd.argoproj.io/tracking-id'].orValue('') != ''
-      || dyn(object.metadata).?managedFields.orValue([]).exists(e, e.?manager == optional.of('argocd-controller'))
+      || 'argocd-controller' in variables.fieldManagers
   - name: isFromFlux
     expression: >-
       variables.labels[?'kustomize.toolkit.fluxcd.io/name'].orValue('') != ''
@@ -310,6 +304,22 @@ spec:
   # These tools create a missing object again, unless it is a hook. Keep this in line with retention.RecreatedBy.
   - name: isRecreated
     expression: (variables.isFromArgoCD || variables.isFromFlux || variables.isFromHelm) && !variables.isHook
+  # Refusing a restore would lose the job, or the record of what was sent. The backup of an unsent job has no
+  # spec.attempted, so keep the other marks in line with retention.IsRestored.
+  - name: isRestore
+    expression: >-
+      oldObject == null && (variables.spec.?attempted.orValue(false) == true
+      || variables.labels[?'velero.io/restore-name'].orValue('') != ''
+      || 'restore' in variables.fieldManagers
+      || variables.isRecreated && 'kubectl-create' in variables.fieldManagers)
+  # A schedule's run comes from no manifest.
+  - name: isNewManifest
+    expression: oldObject == null && !variables.isRestore && !('a2a.delegation.dev/schedule' in variables.labels)
+  - name: isNewDelegation
+    expression: variables.isNewManifest && request.resource.resource == 'delegations'
+  # A reply is safe to create again, because it is sent only while the question with its digest is open.
+  - name: isNewTrackedJob
+    expression: variables.isNewDelegation && variables.isRecreated && !has(variables.spec.continues)
   # Helm deletes such a hook without waiting for its message to be sent, so deletionPolicy: Orphan doesn't save it.
   # Argo CD, which also runs Helm's hooks, does wait.
   - name: isDeletedImmediately
@@ -317,18 +327,19 @@ spec:
       'helm.sh/hook' in variables.annotations && !variables.isFromArgoCD
       && string(variables.annotations[?'helm.sh/hook-delete-policy'].orValue('')).matches('(?i)hook-succeeded')
   validations:
-  - expression: "!variables.isRecreated || !has(variables.spec.ttlSecondsAfterFinished)"
+  - expression: "!variables.isRecreated || variables.isRestore || !has(variables.spec.ttlSecondsAfterFinished)"
     message: >-
       spec.ttlSecondsAfterFinished would delete this Delegation, and Argo CD, Flux or Helm would create it again:
       set spec.output.ttlSecondsAfterFinished instead, which deletes only the results
-  # A reply needs no messageId, because it is sent only while the question with its digest is open.
-  - expression: >-
-      !variables.isNewDelegation || !variables.isRecreated
-      || has(variables.spec.messageId) || has(variables.spec.continues)
+  - expression: "!variables.isNewTrackedJob || has(variables.spec.messageId)"
     message: >-
       without a messageId, the agent would repeat the work whenever Argo CD, Flux or Helm creates this job again:
       set spec.messageId to a fixed, unique value, such as the output of uuidgen,
       and spec.notAfter to the latest time at which the job may start
+  - expression: "!variables.isNewTrackedJob || has(variables.spec.notAfter)"
+    message: >-
+      without a notAfter, the agent may repeat the work when Argo CD, Flux or Helm creates this job in a rebuilt cluster:
+      set spec.notAfter to a fixed time by which the job has to start, or to a past time if its work is done
   - expression: >-
       !variables.isNewManifest
       || !string(variables.annotations[?'argocd.argoproj.io/sync-options'].orValue('')).contains('Force=true')

@@ -8,6 +8,7 @@ spec:
   agentRef:
     name: finance
   # With a fixed messageId, the work isn't repeated if the job is deleted and applied again.
+  # With Argo CD, Flux or Helm, the job also needs a notAfter; see docs/gitops.md.
   messageId: m-71
   contextId: c-recon-09
   message:

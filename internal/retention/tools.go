@@ -4,6 +4,7 @@
 package retention
 
 import (
+	"regexp"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -33,4 +34,28 @@ func RecreatedBy(obj metav1.Object) string {
 
 func isArgoCD(entry metav1.ManagedFieldsEntry) bool {
 	return entry.Manager == "argocd-controller"
+}
+
+// IsRestored reports whether an object's metadata shows that it was created from a backup: by Velero, with the commands
+// of docs/operate/backup.md, or with kubectl create. It needs the complete metadata.
+//
+// The gitops admission policy recognizes a restore by the same marks.
+func IsRestored(obj metav1.Object) bool {
+	if obj.GetLabels()["velero.io/restore-name"] != "" {
+		return true
+	}
+
+	return slices.ContainsFunc(obj.GetManagedFields(), func(entry metav1.ManagedFieldsEntry) bool {
+		return entry.Manager == "restore" || (hasCopiedTrackingMark(entry) && RecreatedBy(obj) != "")
+	})
+}
+
+// trackingMark matches the fields by which [RecreatedBy] recognizes a tool.
+var trackingMark = regexp.MustCompile(
+	`"f:(argocd\.argoproj\.io/tracking-id|(kustomize|helm)\.toolkit\.fluxcd\.io/name|meta\.helm\.sh/release-name)"`)
+
+// hasCopiedTrackingMark reports whether kubectl create has written a mark that only a deployment tool adds. The file
+// then came from a cluster. That isn't so if the tool has adopted the object later.
+func hasCopiedTrackingMark(entry metav1.ManagedFieldsEntry) bool {
+	return entry.Manager == "kubectl-create" && entry.FieldsV1 != nil && trackingMark.Match(entry.FieldsV1.GetRawBytes())
 }

@@ -1,5 +1,5 @@
 # Syncs a team's RemoteAgents and Delegations into the namespace finance, with the rights of that namespace's admin.
-# Create the namespace and the GitRepository first.
+# Create the namespace and the GitRepository first. Each job needs a messageId and a notAfter.
 #
 # Add neither dependsOn, nor wait, nor healthChecks. Flux applies no further commit while it waits, so an agent that is
 # down or a question without a reply would hold back every cancellation.

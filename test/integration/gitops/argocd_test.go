@@ -43,6 +43,7 @@ func TestArgoCD(t *testing.T) {
 			"a rename repeats no work":                          renameAndFollowAdvice,
 			"a rename with Orphan first keeps the tasks":        renameWithOrphanFirst,
 			"a TTL is refused for jobs and allowed for results": refuseTimeToLive,
+			"a job without notAfter is refused":                 refuseJobWithoutNotAfter,
 			"everyday changes repeat no work":                   workForADay,
 			"an unmet expectation is degraded until overruled":  overruleAnExpectation,
 			"each action takes effect":                          runActions,
@@ -83,7 +84,7 @@ func mergeWhileAnAgentIsDown(tm *team) {
 	tm.AwaitPhase("long", v1alpha1.PhaseWorking)
 
 	tm.agents.commit(tm.RemoteAgent("http://127.0.0.1:9").Named("down").Build())
-	waiting := tm.Script("waiting", "").MessageID("m-waiting").Agent("down").Build()
+	waiting := tm.Script("waiting", "").MessageID("m-waiting").With(dated).Agent("down").Build()
 	for _, d := range []*v1alpha1.Delegation{long, next, waiting} {
 		d.Annotations = map[string]string{"argocd.argoproj.io/sync-wave": "1"}
 	}
@@ -141,7 +142,7 @@ func overruleAnExpectation(tm *team) {
 		tm.Kubectl("wait", "--for=jsonpath={.status.health.status}="+health, "--namespace=argocd", "application/"+tm.Namespace)
 	}
 
-	tm.merge(tm.Script("pay", "").MessageID("m-pay").ExpectText("paid").Build())
+	tm.merge(tm.Script("pay", "").MessageID("m-pay").With(dated).ExpectText("paid").Build())
 	tm.AwaitReason("pay", v1alpha1.ReasonExpectationNotMet)
 	awaitApplication(degraded)
 
@@ -171,7 +172,7 @@ func runActions(tm *team) {
 
 	tm.agent.Down()
 	for _, name := range []string{"resend", "done", "abandon"} {
-		tm.jobs.commit(tm.Script(name, "").MessageID("m-" + name).Agent("lossy").Build())
+		tm.jobs.commit(tm.Script(name, "").MessageID("m-" + name).With(dated).Agent("lossy").Build())
 	}
 	tm.merge(tm.newJob("cancel", "hold"), tm.newJob("resume", ""))
 	tm.Patch("resume", `{"spec":{"suspend":true}}`) // not in Git, or self-healing would undo the action

@@ -45,6 +45,7 @@ func TestFlux(t *testing.T) {
 			},
 			"a tenant's roles suffice":                          workAsTenant,
 			"a TTL is refused for jobs and allowed for results": refuseTimeToLive,
+			"a job without notAfter is refused":                 refuseJobWithoutNotAfter,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -76,12 +77,12 @@ func workAsTenant(tm *team) {
 		tm.RemoteAgent("http://127.0.0.1:9").Named("down").Build(),
 	)
 
-	asks := tm.Script("asks", "ask=Pay?").MessageID("m-asks").FileFrom("september", "bank.csv").With(writtenBy(account)).Build()
+	asks := tm.Script("asks", "ask=Pay?").MessageID("m-asks").FileFrom("september", "bank.csv").With(dated).With(writtenBy(account)).Build()
 	leapDay := tm.Schedule("0 0 29 2 *", asks)
 	leapDay.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DelegationSchedule"))
 	tm.jobs.commit(leapDay)
 	long := tm.newJob("long", "hold")
-	waits := tm.Refinement("waits", "long", "Go on").MessageID("m-waits").Build()
+	waits := tm.Refinement("waits", "long", "Go on").MessageID("m-waits").With(dated).Build()
 
 	tm.merge(asks, long, tm.newJob("patched", "hold"), tm.newJob("fails", "fail=1"), waits)
 	tm.mergeReply("asks", "--author="+account)

@@ -8,8 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -51,7 +53,12 @@ func newTeam(t *testing.T, s *harness.Space, agentsDirectory string) *team {
 
 // newJob returns a job for the scripted agent. Its messageId is its name with the prefix m-.
 func (tm *team) newJob(name, script string) *v1alpha1.Delegation {
-	return tm.Script(name, script).MessageID("m-" + name).Build()
+	return tm.Script(name, script).MessageID("m-" + name).With(dated).Build()
+}
+
+// dated sets the notAfter that a job in Git needs. It doesn't pass during a test.
+func dated(spec *v1alpha1.DelegationSpec) {
+	spec.NotAfter = new(metav1.Date(2099, 1, 1, 0, 0, 0, 0, time.UTC))
 }
 
 // merge commits jobs, and requires the tool to apply the repository.
@@ -182,6 +189,15 @@ func refuseTimeToLive(tm *team) {
 
 	tm.merge()
 	tm.requireOneTask("pay", a2a.TaskStateCompleted)
+}
+
+// refuseJobWithoutNotAfter merges a job that a rebuild would repeat, and then corrects it.
+func refuseJobWithoutNotAfter(tm *team) {
+	tm.jobs.commit(tm.Script("pay", "").MessageID("m-pay").Build())
+	tm.requireSyncError("set spec.notAfter")
+
+	tm.merge(tm.newJob("pay", ""))
+	tm.AwaitPhase("pay", v1alpha1.PhaseCompleted)
 }
 
 // requireSyncError requires the tool to fail to apply the repository.

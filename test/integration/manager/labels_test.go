@@ -59,7 +59,8 @@ func TestReplyAndRefinementInheritTheLabelsOfTheJob(t *testing.T) {
 	url := harness.StartScriptedAgent(t, harness.Switches{Script: "now ask=100?|200?", NoList: true}).URL
 	s.Create(s.RemoteAgent(url).Endpoint(url).Build())
 	requirePluginSucceeds(t, s,
-		"create", "d", "--agent", harness.AgentName, "--text", "Pay", "--message-id", "m", "--label", syncedLabels.String())
+		"create", "d", "--agent", harness.AgentName, "--text", "Pay", "--message-id", "m", "--not-after", "1h",
+		"--label", syncedLabels.String())
 	s.AwaitQuestion("d", 1)
 
 	requirePluginSucceeds(t, s, "reply", "d", "approve")

@@ -7,7 +7,9 @@ import (
 	"cmp"
 	"context"
 	"testing"
+	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -20,6 +22,7 @@ import (
 func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 	const (
 		setID       = "set spec.messageId"
+		setNotAfter = "set spec.notAfter"
 		setTTL      = "set spec.output.ttlSecondsAfterFinished"
 		unforceArgo = "remove Force=true"
 		unforceFlux = "remove kustomize.toolkit.fluxcd.io/force"
@@ -46,7 +49,7 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 	}
 
 	job := s.Delegation("job").Build()
-	withID := s.Delegation("job").MessageID("m").Build()
+	withID := s.Delegation("job").MessageID("m").With(dated).Build()
 	daily := s.Schedule("@daily", job)
 	harness.Eventually(t, harness.Patience, "the policy to be in force", func(context.Context) (bool, string) {
 		err := create(job, flux, nil)
@@ -64,7 +67,7 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 			"refuses a job of a HelmRelease":             refused(create(job, fluxHelm, nil), setID),
 			"refuses a job of Helm":                      refused(create(job, nil, helm), setID),
 			"names notAfter in the refusal":              refused(create(job, flux, nil), "spec.notAfter"),
-			"allows a job with a messageId":              allowed(create(withID, flux, nil)),
+			"allows a job with both fields":              allowed(create(withID, flux, nil)),
 			"allows a hook of Argo CD":                   allowed(create(job, nil, argoHook)),
 			"allows a hook of a HelmRelease":             allowed(create(job, fluxHelm, helmHook)),
 			"allows a reply of Flux":                     allowed(create(reply, flux, nil)),
@@ -72,11 +75,30 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 		})
 	})
 
+	t.Run("a job that a tool would create again needs a notAfter", func(t *testing.T) {
+		undated := s.Delegation("job").MessageID("m").Build()
+
+		earlier := s.Delegation("earlier").MessageID("m").Build()
+		s.In(t).Create(earlier)
+		s.Kubectl("label", "delegation", "earlier", "kustomize.toolkit.fluxcd.io/name=a")
+
+		checkOutcomes(t, map[string]outcome{
+			"refuses a job of Argo CD":            refused(create(undated, nil, argo), setNotAfter),
+			"refuses a job of Flux":               refused(create(undated, flux, nil), setNotAfter),
+			"refuses a job of Helm":               refused(create(undated, nil, helm), setNotAfter),
+			"allows a job without a tool":         allowed(create(undated, nil, nil)),
+			"allows a hook":                       allowed(create(undated, nil, argoHook)),
+			"allows a run of a schedule":          allowed(create(undated, labels.Set{v1alpha1.ScheduleLabel: "daily"}, argo)),
+			"allows an update of an existing job": allowed(tryPatch(t, s.Client, earlier, `{"spec":{"cancel":true}}`)),
+			"allows adding it to an existing job": allowed(tryPatch(t, s.Client, earlier, `{"spec":{"notAfter":"2020-01-01T00:00:00Z"}}`)),
+		})
+	})
+
 	t.Run("a job that a tool would create again has no TTL", func(t *testing.T) {
 		withTTL := withID.DeepCopy()
 		withTTL.Spec.TTLSecondsAfterFinished = new(int32(60))
 
-		stored := s.Delegation("stored").MessageID("m").Build()
+		stored := s.Delegation("stored").MessageID("m").With(dated).Build()
 		stored.Labels = flux
 		s.In(t).Create(stored)
 
@@ -121,7 +143,7 @@ func TestAdmissionAndRetentionRecognizeTheSameTools(t *testing.T) {
 
 	s := cluster.Space(t)
 	newJobWithTTL := func() *v1alpha1.Delegation {
-		job := s.Delegation("job").MessageID("m").Build()
+		job := s.Delegation("job").MessageID("m").With(dated).Build()
 		job.Spec.TTLSecondsAfterFinished = new(int32(60))
 		return job
 	}
@@ -195,4 +217,55 @@ func TestAdmissionAndRetentionRecognizeTheSameTools(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The policy admits a restored job without notAfter, so the manager has to know that it may have been sent.
+func TestAdmissionAndTheManagerRecognizeTheSameRestores(t *testing.T) {
+	const refusal = "set spec.notAfter"
+
+	s := cluster.Space(t)
+	newTrackedJob := func() *v1alpha1.Delegation {
+		job := s.Delegation("job").MessageID("m").Build()
+		job.Labels = labels.Set{"kustomize.toolkit.fluxcd.io/name": "books"}
+		return job
+	}
+	s.AwaitRefusal(s.Client, newTrackedJob(), refusal)
+
+	tests := map[string]struct {
+		labels       labels.Set
+		fieldManager string
+	}{
+		"Velero adds a label":                        {fieldManager: "velero", labels: labels.Set{"velero.io/restore-name": "r"}},
+		"the documented restore has a field manager": {fieldManager: "restore"},
+		"kubectl create copies the mark of a tool":   {fieldManager: "kubectl-create"},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			job := newTrackedJob()
+			job.Labels = labels.Merge(job.Labels, tt.labels)
+
+			err := client.WithFieldOwner(s.Client, tt.fieldManager).Create(t.Context(), job, client.DryRunAll)
+
+			allowed(err).check(t)
+			if !retention.IsRestored(job) {
+				t.Error("the job doesn't count as restored; want it to")
+			}
+		})
+	}
+
+	t.Run("a job from kubectl create that a tool adopts later isn't restored", func(t *testing.T) {
+		job := s.Delegation("adopted").MessageID("m").Build()
+		allowed(client.WithFieldOwner(s.Client, "kubectl-create").Create(t.Context(), job)).check(t)
+
+		s.Kubectl("label", "delegation", "adopted", "kustomize.toolkit.fluxcd.io/name=books")
+
+		if retention.IsRestored(s.Get("adopted")) {
+			t.Error("the job counts as restored; want it not to")
+		}
+	})
+}
+
+// dated sets the notAfter that a tracked job needs.
+func dated(spec *v1alpha1.DelegationSpec) {
+	spec.NotAfter = new(metav1.NewTime(time.Now().Add(time.Hour)))
 }
