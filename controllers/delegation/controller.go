@@ -32,6 +32,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
+	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -151,7 +152,9 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 		case outbox.BeginRetry:
 			err = r.beginRetry(ctx, rc, step)
 		case outbox.ResumeFromReceipt:
-			err = r.resumeFromReceipt(ctx, rc, step)
+			err = r.recordEarlierAttempt(ctx, rc, step.Journal)
+		case outbox.PresumeAttempt:
+			err = r.recordEarlierAttempt(ctx, rc, step.Journal)
 		case outbox.ReadObject:
 			err = r.loadFull(ctx, rc)
 
@@ -224,6 +227,7 @@ func (r *Reconciler) decisionInput(rc *reconciliation) outbox.State {
 		Self:       r.Self,
 		Started:    r.Started,
 		Delegation: rc.delegation,
+		Restored:   cache.IsRestored(rc.delegation),
 		Agent:      outbox.Agent{Profile: rc.agent.Profile, Problem: rc.agent.Problem},
 		Related:    related,
 		Body:       rc.body(),

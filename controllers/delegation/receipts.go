@@ -8,19 +8,18 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
+	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/controllers/internal/optimistic"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -28,12 +27,8 @@ import (
 // This file reads and writes DelegationReceipts. They are read from the API server, because a cache could miss the
 // receipt of a job that was just deleted, and would grow with their number. Writes must not wait for a cache either.
 
-const (
-	// receiptTimeout is how long errors in writing a receipt may hold up a deletion.
-	receiptTimeout = 5 * time.Minute
-	// maxReceiptLabelBytes limits the labels that a receipt inherits, because a namespace keeps thousands of receipts.
-	maxReceiptLabelBytes = 1 << 10
-)
+// maxReceiptLabelBytes limits the labels that a receipt inherits, because a namespace keeps thousands of receipts.
+const maxReceiptLabelBytes = 1 << 10
 
 // getReceipt returns the value of outbox.Related.Receipt.
 func (r *Reconciler) getReceipt(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.DelegationReceipt, error) {
@@ -92,24 +87,8 @@ func (r *Reconciler) loadReceiptWithoutEndpoint(ctx context.Context, rc *reconci
 	return err
 }
 
-// resumeFromReceipt performs a ResumeFromReceipt step. The patch conflicts if the job has changed since the decision.
-func (r *Reconciler) resumeFromReceipt(ctx context.Context, rc *reconciliation, step outbox.ResumeFromReceipt) error {
-	d := rc.delegation.DeepCopy()
-	if err := caller.ApplyReceipt(d, step); err != nil {
-		return err
-	}
-
-	patch := func() error { return optimistic.Patch(ctx, r.Client, d, rc.delegation) }
-	if err := rc.withWritePermit(ctx, patch); err != nil {
-		return err
-	}
-
-	rc.state.Calls = nil
-	return r.load(ctx, rc)
-}
-
-// leaveReceipt stores the receipt of a deleted job. If that is refused or keeps failing, it emits a warning and returns
-// nil, so that the deletion continues.
+// leaveReceipt stores the receipt of a deleted job. The deletion waits for that, because a later job with the
+// messageId would otherwise repeat the work.
 func (r *Reconciler) leaveReceipt(ctx context.Context, rc *reconciliation, receipt *v1alpha1.DelegationReceipt) error {
 	d := rc.delegation
 	if cache.DroppedBytes(d) > 0 {
@@ -127,24 +106,23 @@ func (r *Reconciler) leaveReceipt(ctx context.Context, rc *reconciliation, recei
 	receipt.Labels = inherit.Truncate(labels, maxReceiptLabelBytes)
 
 	err = rc.withWritePermit(ctx, func() error { return r.storeReceipt(ctx, d, receipt) })
-	if err == nil {
+	if err == nil || isGoingAway(err) {
 		return nil
 	}
 
-	if rc.state.receiptDeadline.IsZero() {
-		rc.state.receiptDeadline = r.Clock.Now().Add(receiptTimeout)
+	if !apierrors.IsConflict(err) && ctx.Err() == nil {
+		r.emitEvent(d, blockedDeletionEvent(err))
 	}
-	if !isRefusal(err) && r.Clock.Now().Before(rc.state.receiptDeadline) {
-		return fmt.Errorf("writing the receipt: %w", err)
-	}
+	return fmt.Errorf("writing the receipt: %w", err)
+}
 
-	r.emitEvent(d, &record.Event{
+func blockedDeletionEvent(cause error) *record.Event {
+	return &record.Event{
 		Warning: true,
 		Reason:  "NoReceipt",
-		Message: fmt.Sprintf("a new job with messageId %s may repeat the work, because its receipt can't be written: %s",
-			d.Spec.MessageID, textutil.CleanLine(err.Error())),
-	})
-	return nil
+		Message: "the deletion waits until the operator can write a DelegationReceipt, so fix this error: " +
+			textutil.CleanLine(cause.Error()),
+	}
 }
 
 // storeReceipt creates a receipt, or replaces the one that an earlier job with the messageId has left.
@@ -167,12 +145,20 @@ func (r *Reconciler) storeReceipt(
 
 	stored.Labels = receipt.Labels
 	stored.Spec = receipt.Spec
-	return r.Client.Update(ctx, stored, client.DisableReadYourWritesConsistency)
+	err = r.Client.Update(ctx, stored, client.DisableReadYourWritesConsistency)
+	if apierrors.IsNotFound(err) {
+		return r.storeReceipt(ctx, d, receipt) // it was pruned since the read
+	}
+	return err
 }
 
-// isRefusal reports whether repeating a write is pointless: a quota or a policy forbids it, or its namespace or its CRD
-// is being deleted.
-func isRefusal(err error) bool {
-	denied := apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err)
-	return denied || apierrors.IsNotFound(err) || apierrors.IsMethodNotSupported(err)
+// isGoingAway reports whether an error shows that no receipt could last, because its namespace or its CRD is being
+// deleted or is gone.
+func isGoingAway(err error) bool {
+	isNamespaceTerminating := apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
+
+	// The API server has no cause for this, and its status code differs between versions of Kubernetes.
+	isCRDTerminating := strings.Contains(err.Error(), "custom resource definition is terminating")
+
+	return isNamespaceTerminating || isCRDTerminating || apierrors.IsNotFound(err)
 }

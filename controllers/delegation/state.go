@@ -34,8 +34,6 @@ type delegationState struct {
 	requestGap time.Duration
 	// deletionQueued is when the previous reconcile queued the deleted Delegation for a call, or zero if it didn't.
 	deletionQueued time.Time
-	// receiptDeadline is when a deletion stops waiting for its receipt, or zero if no write of it has failed.
-	receiptDeadline time.Time
 	// reservedContext is the A2A context that the Delegation reserved most recently.
 	reservedContext contextKey
 	// lastDecision is the digest of the Delegation's last line in the audit log.

@@ -285,6 +285,25 @@ func (r *Reconciler) beginRetry(ctx context.Context, rc *reconciliation, step ou
 	return nil
 }
 
+// recordEarlierAttempt performs a ResumeFromReceipt or a PresumeAttempt step. The patch conflicts if the job has
+// changed since the decision.
+func (r *Reconciler) recordEarlierAttempt(ctx context.Context, rc *reconciliation, journal record.Journal) error {
+	rc.releaseSlot()
+
+	d := rc.delegation.DeepCopy()
+	if err := caller.ApplyEarlierAttempt(d, journal); err != nil {
+		return err
+	}
+
+	patch := func() error { return optimistic.Patch(ctx, r.Client, d, rc.delegation) }
+	if err := rc.withWritePermit(ctx, patch); err != nil {
+		return err
+	}
+
+	rc.state.Calls = nil
+	return r.load(ctx, rc)
+}
+
 // removeFinalizer performs a RemoveFinalizer step, after which the API server deletes the Delegation.
 func (r *Reconciler) removeFinalizer(ctx context.Context, rc *reconciliation, step outbox.RemoveFinalizer) error {
 	if !controllerutil.ContainsFinalizer(rc.delegation, v1alpha1.DeliveryFinalizer) {

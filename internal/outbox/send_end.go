@@ -18,7 +18,8 @@ func (dec *decision) endIfCanceled() Step {
 		return nil
 	}
 
-	if dec.record.Delivery == record.Fresh && dec.isPredecessorNotRuledOut() {
+	mayHavePredecessor := dec.record.Delivery == record.Fresh && dec.isPredecessorNotRuledOut()
+	if mayHavePredecessor || dec.mayRepeatWorkSinceBackup() {
 		return dec.planEndAfterLookup(dec.explain(text.CanceledUnclear))
 	}
 
@@ -65,6 +66,8 @@ func (dec *decision) explainUndelivered(report *record.Report) *record.Report {
 	fresh := dec.record.Delivery == record.Fresh
 
 	switch {
+	case dec.mayRepeatWorkSinceBackup():
+		return dec.explain(text.UndeliveredAfterRestore, "cause", report.Summary, "why", report.Message)
 	case fresh && dec.isReappliedManifest():
 		// The agent may have done the work long ago, and forgotten the task since.
 		return dec.explain(text.EarlierDeliveryUnknown, "cause", report.Summary, "why", report.Message)

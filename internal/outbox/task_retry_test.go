@@ -702,7 +702,7 @@ func addJobWithSameMessageID(w, other *world) {
 	w.Related.SameMessage = []*v1alpha1.Delegation{other.Delegation}
 }
 
-// beginsRetry checks the retry that a BeginRetry writes to the journal, except for its time.
+// beginsRetry checks the retry that a BeginRetry writes to the journal, except for its time and UID.
 func beginsRetry(want record.Retry) func(*testing.T, observed) {
 	return func(t *testing.T, got observed) {
 		t.Helper()
@@ -710,6 +710,7 @@ func beginsRetry(want record.Retry) func(*testing.T, observed) {
 		begin, _ := got.Step.(BeginRetry)
 		retry := begin.Journal.Retry
 		retry.Started = time.Time{}
+		retry.DelegationUID = ""
 
 		assert.Same(t, "the retry", retry, want)
 	}

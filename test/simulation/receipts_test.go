@@ -10,7 +10,9 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
@@ -20,8 +22,6 @@ import (
 var ordinary = traits{lookup: v1alpha1.LookupNone}
 
 // receiptScenarios delete a job that has a messageId, and apply it again. The oracle checks that no second task begins.
-//
-// Time is virtual. A deletion gives up on its receipt after five minutes (deletionTimeout).
 var receiptScenarios = map[string]func(*world){
 	"reapplied job gets the result of the earlier task, and says who sent the message": func(w *world) {
 		a := w.setUp(ordinary)
@@ -176,23 +176,53 @@ var receiptScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
-	"deletion outlasts a short failure to write the receipt": func(w *world) {
+	"deletion waits for a receipt that keeps failing":   deletionWaitsDuring(errWebhookDown),
+	"deletion waits for a receipt that a quota refuses": deletionWaitsDuring(forbidReceipt("exceeded quota")),
+	"deletion needs no receipt in a terminating namespace": deletionEndsDespite(
+		forbidReceipt("the namespace is being terminated", metav1.StatusCause{Type: corev1.NamespaceTerminatingCause})),
+	"deletion needs no receipt whose CRD is terminating": deletionEndsDespite(
+		forbidReceipt("create not allowed while custom resource definition is terminating")),
+	"deletion needs no receipt whose CRD is gone": deletionEndsDespite(
+		apierrors.NewNotFound(objectKey{resource: receipts}.groupResource(), "")),
+	"reapplied job in another conversation is rejected, even with force": func(w *world) {
+		inContext := func(id string) option { return func(s *v1alpha1.DelegationSpec) { s.ContextID = id } }
+		a := w.setUp(ordinary)
+		a.submitPayment(inContext("customer-a"))
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+
+		a.reapplyPayment(inContext("customer-b"))
+		w.mustAwait(books, "pay", v1alpha1.ReasonMessageIDInUse)
+		w.run("kubectl delegation retry -n books pay --force")
+
+		w.expectPhaseAfter(time.Minute, "pay", v1alpha1.PhaseRejected)
+		a.expectArrivals(1)
+	},
+}
+
+func forbidReceipt(why string, causes ...metav1.StatusCause) error {
+	err := apierrors.NewForbidden(objectKey{resource: receipts}.groupResource(), "", errors.New(why))
+	err.ErrStatus.Details.Causes = causes
+	return err
+}
+
+func deletionWaitsDuring(receiptError error) func(*world) {
+	return func(w *world) {
 		a := w.setUp(ordinary)
 		a.submitPayment()
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
-		w.failReceipts(errWebhookDown)
-		w.after(time.Minute, func() { w.failReceipts(nil) })
+		w.failReceipts(receiptError)
 
+		w.run("kubectl delete delegation -n books pay")
+		w.expectPhaseAfter(2*deletionTimeout, "pay", v1alpha1.PhaseCompleted)
+
+		w.failReceipts(nil)
 		a.reapplyPayment()
-
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
-	},
-	"deletion gives up on a receipt that keeps failing": deletionEndsDespite(errWebhookDown, deletionTimeout+time.Minute),
-	"deletion doesn't wait for a receipt that a quota refuses": deletionEndsDespite(
-		apierrors.NewForbidden(objectKey{resource: receipts}.groupResource(), "", errors.New("exceeded quota")), time.Second),
+		a.expectArrivals(1)
+	}
 }
 
-func deletionEndsDespite(receiptError error, limit time.Duration) func(*world) {
+func deletionEndsDespite(receiptError error) func(*world) {
 	return func(w *world) {
 		w.setUp(ordinary).submitPayment()
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
@@ -200,7 +230,7 @@ func deletionEndsDespite(receiptError error, limit time.Duration) func(*world) {
 
 		w.run("kubectl delete delegation -n books pay")
 
-		w.expectPhaseAfter(limit, "pay", noPhase) // the job is gone
+		w.expectPhaseAfter(time.Second, "pay", noPhase) // the job is gone
 	}
 }
 

@@ -81,6 +81,7 @@ func allScenarios() map[string]func(*world) {
 		removalScenarios,
 		renameScenarios,
 		replicaScenarios,
+		restoreScenarios,
 		rollbackScenarios,
 		scheduleScenarios,
 		siblingScenarios,

@@ -17,6 +17,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/retention"
 )
 
 // This file has the cache's transforms. A transform may be called again with an object that is already cached, and
@@ -31,6 +32,8 @@ const (
 	droppedBytesAnnotation = "a2a.delegation.dev/dropped-bytes"
 	// droppedBytesBits caps the parsed value of that annotation, because a user can set it too.
 	droppedBytesBits = 30
+	// restoredAnnotation exists only in the cache. It stands for the dropped metadata that shows a restore.
+	restoredAnnotation = "a2a.delegation.dev/restored"
 
 	// decodedJSONFactor estimates how much JSON grows when it is decoded into maps and interfaces.
 	decodedJSONFactor = 8
@@ -43,6 +46,7 @@ var cachedAnnotations = []string{
 	v1alpha1.TraceparentAnnotation,
 	v1alpha1.ScheduledTimeAnnotation,
 	droppedBytesAnnotation,
+	restoredAnnotation,
 }
 
 // TrimDelegation is the transform for Delegations. It replaces a finished Delegation with a stripped copy. It trims an
@@ -58,6 +62,10 @@ func TrimDelegation(in any) (any, error) {
 	}
 	if record.IsDone(d) {
 		return stripFinished(d), nil
+	}
+
+	if retention.IsRestored(d) {
+		metav1.SetMetaDataAnnotation(&d.ObjectMeta, restoredAnnotation, "true")
 	}
 
 	dropped := dropUnusedAnnotations(d)
@@ -217,6 +225,11 @@ func dropLargeExpectation(spec *v1alpha1.JobSpec) int {
 func DroppedBytes(obj client.Object) int {
 	size, _ := strconv.ParseUint(obj.GetAnnotations()[droppedBytesAnnotation], 10, droppedBytesBits)
 	return int(size)
+}
+
+// IsRestored is like [retention.IsRestored] for an unfinished Delegation that the cache may have trimmed.
+func IsRestored(d *v1alpha1.Delegation) bool {
+	return d.Annotations[restoredAnnotation] != "" || retention.IsRestored(d)
 }
 
 // InlineBytes estimates how much memory the inline content of a spec takes once the message is built.

@@ -56,12 +56,13 @@ func ApplyRetry(d *v1alpha1.Delegation, step outbox.BeginRetry) error {
 	return record.SetJournal(d, step.Journal)
 }
 
-// ApplyReceipt makes the changes by which a job continues from a receipt.
-func ApplyReceipt(d *v1alpha1.Delegation, step outbox.ResumeFromReceipt) error {
+// ApplyEarlierAttempt makes the changes of a ResumeFromReceipt or a PresumeAttempt step.
+func ApplyEarlierAttempt(d *v1alpha1.Delegation, journal record.Journal) error {
+	d.Spec.MessageID = record.SpecMessageID(d)
 	d.Spec.Attempted = true
 	addFinalizer(d)
 
-	return record.SetJournal(d, step.Journal)
+	return record.SetJournal(d, journal)
 }
 
 func addFinalizer(d *v1alpha1.Delegation) {

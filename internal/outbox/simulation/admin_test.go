@@ -215,6 +215,9 @@ func (s *sim) restoreObjects(backup clusterBackup, withStatus bool) {
 		restored := s.newObject(object.name, saved.Spec)
 		restored.Annotations = saved.Annotations
 		restored.Finalizers = saved.Finalizers
+		if backup.revision%2 == 0 { // other tools leave no mark
+			restored.Labels = map[string]string{veleroLabel: "restore-1"}
+		}
 		if withStatus {
 			restored.Status = saved.Status
 		}

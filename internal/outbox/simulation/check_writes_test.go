@@ -38,6 +38,7 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 		write.attempt.revision = s.server.revision + 1
 		s.checkNotStopped(write.attempt, old)
 		s.checkEndKept(write.attempt, old)
+		s.checkUnsentSinceBackup(write.attempt, old)
 		s.checkAttemptAfterSuccess(write.attempt, old)
 	case verbPrepare:
 		s.checkJournaledEnd(write.id, old, write.step.(outbox.Update))
@@ -47,6 +48,8 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 		s.checkRetryAfterWork(old)
 		s.checkRetry(write.id, old, retry)
 		s.noteRetry(write.id, old, retry)
+	case verbPresume:
+		s.checkPresumedAttempt(write.id, old)
 	case verbResume:
 		s.inherit(write.id, write.predecessor)
 	case verbRemoveFinalizer:

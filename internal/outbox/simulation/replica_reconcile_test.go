@@ -14,6 +14,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
+	"github.com/delegation-dev/delegation-operator/internal/retention"
 )
 
 // This file is the reconcile loop and its writes. Each function continues in a later event, so the parameter steps counts how many
@@ -121,6 +122,7 @@ func (r *fakeReplica) state(scope *reconcileScope) outbox.State {
 		Self:       r.name,
 		Started:    startOfTime.Add(r.startedAt),
 		Delegation: d,
+		Restored:   retention.IsRestored(d),
 		Agent:      scope.agent,
 		Related:    r.sim.summarizeRelated(&scope.related),
 		Body:       memory.UnbuiltBody(),
@@ -250,6 +252,8 @@ func (r *fakeReplica) write(scope *reconcileScope, step outbox.Step, steps int) 
 		r.beginRetry(scope, step)
 	case outbox.ResumeFromReceipt:
 		r.resumeFromReceipt(scope, step, steps)
+	case outbox.PresumeAttempt:
+		r.presumeAttempt(scope, step, steps)
 	case outbox.RemoveFinalizer:
 		r.removeFinalizer(scope, step)
 	default:
@@ -341,7 +345,7 @@ func (r *fakeReplica) beginRetry(scope *reconcileScope, step outbox.BeginRetry) 
 
 func (r *fakeReplica) resumeFromReceipt(scope *reconcileScope, step outbox.ResumeFromReceipt, steps int) {
 	desired := scope.delegation.DeepCopy()
-	r.sim.abortOnError(caller.ApplyReceipt(desired, step))
+	r.sim.abortOnError(caller.ApplyEarlierAttempt(desired, step.Journal))
 
 	write := r.newWrite(scope, verbResume, step, desired)
 	write.predecessor = &scope.receipt.job

@@ -281,6 +281,16 @@ var removedRules = []struct {
 	},
 	{
 		removal: defects.Defect{
+			Name:      "a job that was unsent in its backup is in doubt",
+			File:      "../send_restore.go",
+			Function:  "requireUnsentSinceBackup",
+			Statement: "return nil",
+		},
+		firstSeed:  1,
+		wantBroken: promiseOneTask,
+	},
+	{
+		removal: defects.Defect{
 			Name:      "an unresolved messageId is replaced",
 			File:      "../task_retry.go",
 			Function:  "requireUsableID",

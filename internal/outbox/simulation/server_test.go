@@ -121,6 +121,7 @@ const (
 	verbJob             writeVerb = "job"
 	verbRetry           writeVerb = "retry"
 	verbResume          writeVerb = "resume"
+	verbPresume         writeVerb = "presume"
 	verbPrepare         writeVerb = "prepare"
 	verbRemoveFinalizer writeVerb = "remove finalizer"
 	verbUser            writeVerb = "user"

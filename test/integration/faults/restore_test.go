@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -48,8 +49,8 @@ func TestRestoredEtcdSnapshotRepeatsNoWork(t *testing.T) {
 	}
 	w.StartManager()
 
+	w.resume("unsent", "unsent-without-id", "chained")
 	w.requireRecovery()
-	w.agent.RequireTasks("unsent-without-id", w.ids["unsent-without-id"])
 }
 
 // Velero creates each object again, with a new UID and without its status and its owners. A manager runs meanwhile.
@@ -89,12 +90,17 @@ func TestRestoreWithVelerosDefaultsRepeatsNoWork(t *testing.T) {
 		for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "ownerReferences"} {
 			unstructured.RemoveNestedField(o.Object, "metadata", field)
 		}
+		o.SetLabels(labels.Merge(o.GetLabels(), labels.Set{"velero.io/restore-name": "restore-1"}))
 		w.Create(&o)
 	}
 
+	// The messageIds of two jobs derive from their old UIDs, so no lookup can tell whether they were sent.
+	w.resume("unsent", "unsent-without-id", "chained")
+	w.awaitPhase(v1alpha1.PhaseUnknown, "unsent-without-id", "chained")
+	w.runPlugin("resolve", "unsent-without-id", "--done")
+	w.runPlugin("resolve", "chained", "--resend")
+
 	w.requireRecovery()
-	// Guarantees lists this exception: the messageId derives from the UID, and the backup has no record of it.
-	w.agent.RequireTasks("unsent-without-id", w.ids["unsent-without-id"], string(w.Get("unsent-without-id").UID))
 }
 
 const (
@@ -217,7 +223,6 @@ func (w *workload) continueAfterBackup() {
 // requireRecovery repeats what users did after the backup, and checks the phases and the agents' ledgers.
 func (w *workload) requireRecovery() {
 	w.Create(w.lateReply.Build())
-	w.resume("unsent", "unsent-without-id", "chained")
 	later := w.Await("retried-later", "to finish", func(d *v1alpha1.Delegation) bool { return d.Status.Phase.Finished() })
 	if later.Status.Phase == v1alpha1.PhaseFailed { // the old status was restored
 		w.runPlugin("retry", "retried-later")
@@ -249,7 +254,7 @@ func (w *workload) requireRunBlocksSchedule() {
 }
 
 func (w *workload) requireLedgers() {
-	for _, job := range []string{"finished", "working", "canceled"} {
+	for _, job := range []string{"finished", "working", "canceled", "unsent-without-id"} {
 		w.agent.RequireTasks(job, w.ids[job])
 	}
 	for _, job := range []string{"failed", "retried", "retried-later"} {

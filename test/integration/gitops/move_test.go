@@ -45,6 +45,8 @@ func TestMoveToAnotherCluster(t *testing.T) {
 	for _, name := range names {
 		s.Kubectl("patch", "delegation", name, "--type=merge", `--patch={"spec":{"suspend":false}}`)
 	}
+	s.AwaitPhase("unsent", v1alpha1.PhaseUnknown)
+	s.Kubectl("delegation", "resolve", "unsent", "--resend")
 
 	moved := s.AwaitPhase("working", v1alpha1.PhaseCompleted)
 	sent := s.AwaitPhase("unsent", v1alpha1.PhaseCompleted)

@@ -88,6 +88,27 @@ func TestDocumentedRestoreLosesNothingAndSendsNothingTwice(t *testing.T) {
 	}
 }
 
+func TestJobThatWasUnsentInItsBackupIsNotSentAgain(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{NoList: true}) // can't recognize a duplicate
+	s.Create(s.RemoteAgent(agent.URL).Build(), s.Script("pay", "now").MessageID("pay").Build())
+	s.Kubectl("label", "delegation", "pay", "kustomize.toolkit.fluxcd.io/name=books") // tracked, and without notAfter
+	backup := takeBackup(t, s, documented(t, backupSection))
+	manager := s.StartManager()
+	s.AwaitPhase("pay", v1alpha1.PhaseCompleted)
+	manager.Stop()
+
+	loseNamespace(s)
+	restoreBackup(t, s, backup)
+	s.StartManager()
+
+	s.AwaitReason("pay", v1alpha1.ReasonOutcomeUnknown, "after its backup")
+	s.Kubectl("delegation", "resolve", "pay", "--done")
+	s.AwaitPhase("pay", v1alpha1.PhaseCompleted)
+	agent.RequireTasks("pay", "pay")
+}
+
 // removeIdentity edits a YAML list as earlier versions of the page told users to.
 const removeIdentity = `grep -vE '^    (uid|resourceVersion|creationTimestamp):'`
 

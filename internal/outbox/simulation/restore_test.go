@@ -1,0 +1,51 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/outbox"
+	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+)
+
+// This file has the jobs that were unsent in their backup, and that the old cluster may have sent since.
+
+const veleroLabel = "velero.io/restore-name"
+
+func (r *fakeReplica) presumeAttempt(scope *reconcileScope, step outbox.PresumeAttempt, steps int) {
+	desired := scope.delegation.DeepCopy()
+	r.sim.abortOnError(caller.ApplyEarlierAttempt(desired, step.Journal))
+
+	r.request(scope, r.newWrite(scope, verbPresume, step, desired), func(*v1alpha1.Delegation) {
+		r.memory(scope.id).Calls = nil
+		r.reload(scope.id, steps+1)
+	})
+}
+
+// checkUnsentSinceBackup runs when an attempt is written to the journal. A job with the mark of a restore may continue where its backup
+// ends only if the agent has made a promise.
+func (s *sim) checkUnsentSinceBackup(attempt *sendAttempt, d *v1alpha1.Delegation) {
+	backedUp := s.facts[attempt.id].backedUp
+	if d.Labels[veleroLabel] == "" || backedUp == nil || backedUp.UID == d.UID || isReply(d) {
+		return
+	}
+
+	saved := record.Read(backedUp)
+	current := record.Read(d)
+	continuesBackup := current.Retry.Number == saved.Retry.Number && current.LatestAttempt() == saved.LatestAttempt()
+	hasPromise := !attempt.Contract.DeduplicatedUntil.IsZero() || !attempt.Contract.ListedUntil.IsZero()
+
+	if saved.IsUnsent() && current.IsUnsent() && continuesBackup && !hasPromise {
+		s.violate(promiseOneTask, "attempt %d of %s begins, and the old cluster may have made it after the backup", attempt.Number, d.Name)
+	}
+}
+
+// checkPresumedAttempt runs when a job records an attempt that it hasn't made. Only a restore justifies that.
+func (s *sim) checkPresumedAttempt(id int, d *v1alpha1.Delegation) {
+	if !s.facts[id].restored {
+		s.violate(promiseRealDoubt, "%s presumes an attempt, and was never restored", d.Name)
+	}
+	s.extend()
+}
