@@ -286,7 +286,7 @@ var removedRules = []struct {
 			Function:  "requireUnsentSinceBackup",
 			Statement: "return nil",
 		},
-		firstSeed:  1,
+		firstSeed:  108,
 		wantBroken: promiseOneTask,
 	},
 	{

@@ -77,7 +77,8 @@ func workAsTenant(tm *team) {
 		tm.RemoteAgent("http://127.0.0.1:9").Named("down").Build(),
 	)
 
-	asks := tm.Script("asks", "ask=Pay?").MessageID("m-asks").FileFrom("september", "bank.csv").With(dated).With(writtenBy(account)).Build()
+	asks := tm.Script("asks", "ask=Pay?").MessageID("m-asks").FileFrom("september", "bank.csv").
+		With(dated).With(writtenBy(account)).Build()
 	leapDay := tm.Schedule("0 0 29 2 *", asks)
 	leapDay.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("DelegationSchedule"))
 	tm.jobs.commit(leapDay)
