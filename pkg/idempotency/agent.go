@@ -134,6 +134,8 @@ func openStores(ctx context.Context, config Config) (*agentStores, error) {
 		Lease:     config.Lease,
 		Logger:    config.Logger,
 		Observe:   config.Observe,
+
+		StoresTaskFirst: true, // see executor
 	}
 	return &agentStores{table: table, tasks: tasks, steps: stepStore}, nil
 }

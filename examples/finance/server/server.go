@@ -81,6 +81,8 @@ func (s *Server) start(ctx context.Context) error {
 		Retention: s.config.Retention,
 		Lease:     dedupLease,
 		Logger:    slog.Default(),
+
+		StoresTaskFirst: true, // see startTask; a direct response has no side effect
 	}
 	metrics := exportMetrics(s.table)
 	tasks := s.newTaskStore()

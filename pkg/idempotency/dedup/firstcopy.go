@@ -87,7 +87,8 @@ func outcomeOf(event a2a.Event) (Outcome, error) {
 	return Outcome{TaskID: event.TaskInfo().TaskID}, nil
 }
 
-// recordFailure deletes the row if the message certainly had no effect, so that a retry runs.
+// recordFailure deletes the row if the message certainly had no effect, so that a retry runs. Otherwise the next copy
+// takes over the row, and recoverOutcome decides.
 func (f *firstCopy) recordFailure(ctx context.Context, failure error) {
 	table := f.ticket.table
 	if errors.Is(failure, a2a.ErrUnsupportedOperation) {
@@ -104,10 +105,9 @@ func (f *firstCopy) recordFailure(ctx context.Context, failure error) {
 	var err error
 	switch {
 	case isRelayed(failure, f.ticket.claim.Key.MessageID):
-		// An open row isn't enough: with tracking, the next copy would find no task, and run.
+		// An open row isn't enough: the next copy may find no task, and run.
 		err = f.ticket.Bind(ctx, Outcome{Error: json.RawMessage(`{"message":"the error of another agent"}`)})
-	case table.tracksTasks(), isRejection(failure):
-		// Without tracking, writes to the task store go unnoticed, and only a rejection proves that there were none.
+	case isRejection(failure), f.createsTask && table.worksOnlyInTasks():
 		err = f.ticket.ForgetMessage(ctx)
 	}
 	if err != nil {
@@ -116,8 +116,8 @@ func (f *firstCopy) recordFailure(ctx context.Context, failure error) {
 }
 
 // rejections are the errors which indicate that the agent didn't act on a message (A2A 1.0, section 3.3.2).
+// ErrParseError isn't among them: the request has been parsed by now, so the executor failed on something else.
 var rejections = []error{
-	a2a.ErrParseError,
 	a2a.ErrInvalidRequest,
 	a2a.ErrMethodNotFound,
 	a2a.ErrInvalidParams,

@@ -4,6 +4,7 @@
 package dedup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,8 +22,9 @@ var errUnavailable = fmt.Errorf("%w: deduplication is unavailable: send the same
 // otherwise receive another caller's task. Authentication must run before this handler, not inside next.
 //
 // A duplicate immediately returns the task in its current state, or the stored direct response. On a stream, that is
-// the only event. If next rejects a message, the table forgets it and the client may retry. If next returns the
-// error of another agent instead of a task, duplicates fail with [ErrOutcomeUnknown].
+// the only event. If next rejects a message with one of A2A's own errors, such as InvalidParams, the table forgets it
+// and the client may retry. If next fails in another way without a task, or returns the error of another agent,
+// duplicates fail with [ErrOutcomeUnknown]; but see [Table.StoresTaskFirst].
 func Handler(next a2asrv.RequestHandler, table *Table, principal Principal) a2asrv.RequestHandler {
 	return &handler{RequestHandler: next, table: table, principal: principal}
 }
@@ -189,32 +191,53 @@ func (h *handler) saveReplyPushConfig(
 	return &stripped, nil
 }
 
-// recoverOutcome binds the row to the task that an earlier copy stored. It returns the zero Outcome if there is none.
+// recoverOutcome binds the row to the task that an earlier copy stored. It returns the zero Outcome if that copy
+// certainly had no effect, and ErrOutcomeUnknown if it may have worked without a task.
 func (h *handler) recoverOutcome(ctx context.Context, ticket *Ticket, req *a2a.SendMessageRequest) (Outcome, error) {
 	if !h.table.tracksTasks() {
 		return Outcome{}, ErrOutcomeUnknown
 	}
-	if ticket.row.PlannedTask == "" {
+
+	task, err := h.earlierTask(ctx, ticket, req)
+	if err != nil {
+		return Outcome{}, err
+	}
+	if task != "" {
+		outcome := Outcome{TaskID: task}
+		return outcome, ticket.Bind(ctx, outcome)
+	}
+
+	// The SDK starts the executor for a reply only when the reply is in the history.
+	isReply := req.Message.TaskID != ""
+	if isReply || h.table.worksOnlyInTasks() {
 		return Outcome{}, nil
+	}
+	return Outcome{}, ErrOutcomeUnknown
+}
+
+// earlierTask returns the task that an earlier copy created or continued, or "" if there is none.
+func (h *handler) earlierTask(ctx context.Context, ticket *Ticket, req *a2a.SendMessageRequest) (a2a.TaskID, error) {
+	// A reply has no planned task if the history already had its id, because the SDK then skips the write.
+	id := cmp.Or(req.Message.TaskID, ticket.row.PlannedTask)
+	if id == "" {
+		return "", nil
 	}
 
 	// Go through the SDK handler, which adds the tenant to the context. A store may need it to find the task.
-	task, err := h.GetTask(ctx, &a2a.GetTaskRequest{ID: ticket.row.PlannedTask, Tenant: req.Tenant})
+	task, err := h.GetTask(ctx, &a2a.GetTaskRequest{ID: id, Tenant: req.Tenant})
 	if errors.Is(err, a2a.ErrTaskNotFound) {
-		return Outcome{}, nil
+		return "", nil
 	}
 	if err != nil {
-		return Outcome{}, err
+		return "", err
 	}
 
 	// A reply's task exists either way. Only the history shows whether the reply reached it.
 	isReply := req.Message.TaskID != ""
 	if isReply && !hasMessage(task, req.Message.ID) {
-		return Outcome{}, nil
+		return "", nil
 	}
-
-	outcome := Outcome{TaskID: task.ID}
-	return outcome, ticket.Bind(ctx, outcome)
+	return task.ID, nil
 }
 
 func hasMessage(task *a2a.Task, id string) bool {

@@ -111,9 +111,18 @@ func TestHandlerRunsAFailedMessageAgainOnlyIfItHadNoEffect(t *testing.T) {
 			newAgent: newUntrackedAgent,
 			firstErr: a2a.ErrUnsupportedOperation,
 		},
-		"a tracked store proves that no task was written": {
+		"a refusal is also proof with a tracked store": {
+			newAgent: newAgentThatMayWorkFirst,
+			firstErr: a2a.ErrInvalidParams,
+		},
+		"a missing task is proof if the agent stores its task first": {
 			newAgent: newAgent,
 			firstErr: errBroken,
+		},
+		"a missing task is no proof if the agent may work first": {
+			newAgent:     newAgentThatMayWorkFirst,
+			firstErr:     errBroken,
+			wantRetryErr: dedup.ErrOutcomeUnknown,
 		},
 		"any other failure leaves the outcome unknown": {
 			newAgent:     newUntrackedAgent,

@@ -34,8 +34,15 @@ type testAgent struct {
 	effects atomic.Int32
 }
 
-// newAgent returns an agent whose task store is tracked by the table.
+// newAgent returns an agent whose task store is tracked by the table, and that does no work before its task is stored.
 func newAgent() *testAgent {
+	agent := newAgentThatMayWorkFirst()
+	agent.table.StoresTaskFirst = true
+	return agent
+}
+
+// newAgentThatMayWorkFirst returns an agent with a tracked task store that doesn't declare StoresTaskFirst.
+func newAgentThatMayWorkFirst() *testAgent {
 	agent := newUntrackedAgent()
 	agent.useSDKOptions(a2asrv.WithTaskStore(agent.table.Track(agent.tasks)), dedup.WithDurableReplies())
 	return agent

@@ -14,7 +14,7 @@ import (
 
 func TestReplyRunsOnceIfItsFirstAttemptNeverReachedTheTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		agent := newAgent()
+		agent := newAgentThatMayWorkFirst()
 		task := agent.wantAccepted(t, newRequest("m"))
 
 		agent.tasks.errBeforeUpdate = errBroken

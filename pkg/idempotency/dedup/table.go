@@ -6,7 +6,7 @@
 //
 // A proxy calls [Table.Claim] for each message, and a store implements [Store]. An agent that has to keep its own
 // task store needs all of [Table.Track], [WithDurableReplies], [Handler], [WaitForTask], [ConflictStatus],
-// [Table.Extension] and [Table.Sweep].
+// [Table.StoresTaskFirst], [Table.Extension] and [Table.Sweep].
 //
 // The table has one row per caller and messageId. One conditional insert decides which copy is the first:
 //
@@ -55,6 +55,10 @@ type Table struct {
 	// Lease is how long duplicates fail with ErrInProgress after the process that handled the first copy has died.
 	// Zero or less means DefaultLease. It is capped at Retention.
 	Lease time.Duration
+	// StoresTaskFirst declares that the executor has no side effect until its task is stored; see [WaitForTask].
+	// A missing task then proves that a message had no effect, so a later copy runs after a crash or a failure, such
+	// as a concurrency limit. Otherwise that copy fails with ErrOutcomeUnknown. It requires [Table.Track].
+	StoresTaskFirst bool
 	// Logger, if set, receives store errors that aren't returned to any caller, such as a failed lease renewal.
 	Logger *slog.Logger
 	// Observe, if set, is called by [Handler] with the result of each message, for use in metrics.

@@ -16,8 +16,8 @@ import (
 // [ErrOutcomeUnknown] until its row expires.
 //
 // The returned store records the task id in the message's row before it writes the task. After a crash, the next copy
-// looks up that id and runs only if the task was never written. The executor must therefore call [WaitForTask] before
-// its first side effect. Track doesn't resume interrupted tasks.
+// looks up that id. If the task was never written, the copy runs only with [Table.StoresTaskFirst], because another
+// executor may have done its work before its first event. Track doesn't resume interrupted tasks.
 //
 // A process that is paused between the two writes for longer than the lease can still store a duplicate task.
 // It marks that task as failed when it finds the row bound or deleted.
@@ -29,6 +29,9 @@ func (t *Table) Track(tasks taskstore.Store) taskstore.Store {
 }
 
 func (t *Table) tracksTasks() bool { return t.tasks != nil }
+
+// worksOnlyInTasks reports whether a message that has stored no task certainly had no effect.
+func (t *Table) worksOnlyInTasks() bool { return t.tracksTasks() && t.StoresTaskFirst }
 
 // WaitForTask blocks an executor until the task that it has yielded is stored or ctx is done, and returns ctx.Err().
 // The SDK stores events asynchronously, and after a crash the side effects of an unstored task would be repeated under
