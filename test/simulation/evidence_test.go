@@ -197,7 +197,8 @@ func hasFailedAfterWork(d *v1alpha1.Delegation) bool {
 func canBeOverruled(d *v1alpha1.Delegation) bool {
 	state := d.Status.Delivery.State
 	mayHaveArrived := state == v1alpha1.DeliveryAccepted || state == v1alpha1.DeliveryInDoubt
-	return d.Spec.Continues == nil && d.Status.Phase == v1alpha1.PhaseFailed && mayHaveArrived
+	mayBeDone := (d.Status.Phase == v1alpha1.PhaseFailed && mayHaveArrived) || d.Status.Reason() == v1alpha1.ReasonEarlierDeliveryUnknown
+	return d.Spec.Continues == nil && mayBeDone
 }
 
 // isResolvedAsDone reports whether a user has marked a job as done, or the deleted job that it continues.

@@ -248,6 +248,18 @@ var lifecycleScenarios = map[string]func(*world){
 		a.expectTasks("late")
 		a.expectTasks("old")
 	},
+	"job that a rebuild has expired is marked as done, and stays so after a restore": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "old"}, withMessageID("old"), notAfter(-time.Hour))
+		w.mustAwait(books, "old", v1alpha1.ReasonEarlierDeliveryUnknown)
+
+		w.run("kubectl delegation resolve -n books old --done")
+
+		w.mustAwait(books, "old", v1alpha1.ReasonCompleted)
+		w.crashAnd(restoreWithoutStatus)
+		w.mustAwait(books, "old", v1alpha1.ReasonCompleted)
+		a.expectTasks("old")
+	},
 	"deadline that passes without a manager ends only a task that still works": func(w *world) {
 		first := w.startManager()
 		a := w.startSharedAgent(traits{})

@@ -42,11 +42,12 @@ data:
       local status = obj.status or {}
       local finished, unknown = status.completionTime ~= nil, status.phase == "Unknown"
       local delivery = (status.delivery or {}).state
-      local stuck, declined = false, false
+      local stuck, declined, mayBeOld = false, false, false
       for _, condition in ipairs(status.conditions or {}) do
         stuck = stuck or (condition.type == "Stalled" and condition.status == "True")
           or condition.reason == "CancelRefused" or condition.reason == "ResultsNotStored"
         declined = declined or condition.reason == "ApprovalRejected"
+        mayBeOld = mayBeOld or condition.reason == "EarlierDeliveryUnknown"
       end
       local mayHaveArrived = delivery == "InDoubt" or delivery == "Accepted"
       local canEnd = not finished and stuck and mayHaveArrived
@@ -56,7 +57,7 @@ data:
       actions["cancel"] = { ["disabled"] = finished or unknown or obj.spec.cancel == true }
       actions["resume"] = { ["disabled"] = finished or obj.spec.suspend ~= true }
       actions["resend"] = { ["disabled"] = not unknown }
-      actions["done"] = { ["disabled"] = not (canEnd or mayBeDone) }
+      actions["done"] = { ["disabled"] = not (canEnd or mayBeDone or (mayBeOld and obj.spec.continues == nil)) }
       actions["abandon"] = { ["disabled"] = not canEnd }
       return actions
     definitions:

@@ -51,9 +51,9 @@ func NeedsVerification(d *v1alpha1.Delegation) bool {
 }
 
 // AwaitsVerification reports whether a job that needs verification belongs in the inbox. It doesn't if a user has
-// already decided about it, or if it can be retried without a check.
+// already decided about it, or if it can be retried without a check. Nor does each old job of a rebuilt cluster.
 func AwaitsVerification(d *v1alpha1.Delegation) bool {
-	if !NeedsVerification(d) || d.Spec.SafeToRepeat {
+	if !NeedsVerification(d) || d.Spec.SafeToRepeat || d.Status.Phase == v1alpha1.PhaseUndelivered {
 		return false
 	}
 	return d.Status.Reason() != v1alpha1.ReasonAbandoned && !hasPendingResolution(d)

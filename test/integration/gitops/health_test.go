@@ -387,6 +387,7 @@ var states = []state{
 		reason:      "EarlierDeliveryUnknown",
 		wantArgo:    degraded,
 		wantKstatus: status.FailedStatus,
+		wantActions: "done",
 	},
 	{
 		name:        "a job with an unknown outcome is degraded",

@@ -145,6 +145,18 @@ func TestRebuildFromGitRepeatsNoRequestedRetryAndNoChain(t *testing.T) {
 		s.AwaitPhase("source", v1alpha1.PhaseUndelivered)
 	})
 
+	t.Run("an expired job whose work was done is marked as done", func(t *testing.T) {
+		s := s.In(t)
+		old := s.Script("old", "").MessageID("old").Agent("unlisted").Build()
+		old.Spec.NotAfter = &metav1.Time{Time: time.Now().Add(-time.Hour)}
+		s.Create(old)
+		s.AwaitReason("old", v1alpha1.ReasonEarlierDeliveryUnknown, "mark the job as done")
+
+		s.Plugin("", "resolve", "old", "--done")
+
+		s.AwaitPhase("old", v1alpha1.PhaseCompleted)
+	})
+
 	t.Run("a job that may have been sent is retried only by force", func(t *testing.T) {
 		s := s.In(t)
 		s.AwaitReason("pay", v1alpha1.ReasonEarlierDeliveryUnknown, "may have sent it")
