@@ -107,6 +107,14 @@ func provenOutcome(req *request, resp response, body parsedBody) (wire.Outcome, 
 		return wire.Ambiguous, wire.CodeResponseTooLarge
 	case status == http.StatusOK && body.incomplete != "":
 		return wire.Ambiguous, body.incomplete
+	default:
+		return outcomeOfStatus(status)
+	}
+}
+
+// outcomeOfStatus is the rest of that table, for a response whose body says nothing.
+func outcomeOfStatus(status int) (wire.Outcome, wire.Code) {
+	switch {
 	case status < http.StatusMultipleChoices:
 		return wire.Ambiguous, wire.CodeInvalidResponse
 

@@ -254,6 +254,7 @@ func TestResolutionSchema(t *testing.T) {
 			name:     "accepts Done with a task and a note",
 			manifest: resolution("Done", "attempt", first, "taskId", "t-5a", "note", "the bank shows it"),
 		},
+		{name: "accepts Done for a job that has sent nothing", manifest: resolution("Done")},
 		{name: "accepts Done with a task that was found without an attempt", manifest: resolution("Done", "taskId", "t-5a")},
 		{
 			name:     "refuses Done with a note that is too long",
