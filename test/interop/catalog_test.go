@@ -244,8 +244,8 @@ var voltAgent = &framework{
 	mainPackage: "@voltagent/core",
 	env:         []string{"NODE_ENV=production"}, // otherwise @voltagent/core 2.10.0 downloads a model list
 	deviations: map[string]exception{
-		"approve":       {want: "Completed, no question", why: voltSkipsQuestion},
-		"reject":        {want: "Completed, no question", why: voltSkipsQuestion},
+		"approve":       {want: "Failed (ExpectationNotMet), no question", why: voltSkipsQuestion},
+		"reject":        {want: "Failed (ExpectationNotMet), no question", why: voltSkipsQuestion},
 		"fail":          {want: "Unknown", why: voltFailsCall},
 		"throttled":     {want: "Unknown", why: voltFailsCall},
 		"cancel":        {want: "Completed, tool ran", why: voltHidesTask},
@@ -271,7 +271,7 @@ const (
 	strandsSkipsQuestion = "Strands JS reports a task that waits for an approval as completed, with the interrupt as its result. " +
 		"The tool doesn't run. Ask in the agent with the option `ask` of `HumanInTheLoop`, or approve before you delegate."
 	voltSkipsQuestion = "VoltAgent reports a task that waits for an approval as completed, without a result. " +
-		"The tool doesn't run. Don't use `needsApproval` over A2A; approve before you delegate."
+		"The tool doesn't run, and the job fails. Don't use `needsApproval` over A2A; approve before you delegate."
 
 	hidesError          = "The framework doesn't pass the error's message on. Read the agent's log."
 	kagentHidesError    = "The runtime puts the error's message only into metadata, which the job doesn't show. Read the agent's log."

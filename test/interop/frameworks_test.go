@@ -30,6 +30,8 @@ type scenario struct {
 	wantProxied string
 	// wantResumed, if set, is the correct outcome at an agent that resumes its tasks.
 	wantResumed string
+	// wantReported, if set, is the correct outcome at an agent that reports its tools.
+	wantReported string
 	// disruptive is true if the scenario would disturb the others, so it runs after them.
 	disruptive bool
 	// needsQuestion is true if the scenario runs only with the frameworks that can ask for an approval.
@@ -48,6 +50,9 @@ func (s *scenario) expected(d deployment) string {
 	}
 	if d.framework.resumes && s.wantResumed != "" {
 		return s.wantResumed
+	}
+	if d.framework.reportsTools && s.wantReported != "" {
+		return s.wantReported
 	}
 	return s.want
 }
@@ -135,10 +140,11 @@ var scenarios = []*scenario{
 		want:  "Completed",
 	},
 	{
-		id:    "throttled",
-		title: "model keeps failing after the tool has run",
-		run:   failModelAfterTool("Ship order ID, then throttle"),
-		want:  "Failed",
+		id:           "throttled",
+		title:        "model keeps failing after the tool has run",
+		run:          failModelAfterTool("Ship order ID, then throttle"),
+		want:         "Failed",
+		wantReported: "Failed (FailedAfterWork)",
 	},
 	{
 		id:               "after-work",

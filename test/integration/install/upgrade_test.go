@@ -53,7 +53,7 @@ func testUpgrade(t *testing.T, commit string) {
 	op.upgrade(upgraded)
 	upgraded.play("while down", all, func(s story) []step { return s.whileDown })
 	op.start(current)
-	upgraded.shell(readCommands(t, "CHANGELOG.md", "Add notAfter to tracked jobs")[0])
+	upgraded.shell(readSubsection(t, "CHANGELOG.md", "#### Add notAfter to tracked jobs"))
 
 	twin := op.newTeam()
 	twin.playUntilCrash(all)
