@@ -118,9 +118,12 @@ var unfinishedStories = []story{
 	{name: "retried", script: "pay fail", spec: lines(expectsPay), before: steps(ends), after: steps(run("retry --force"), isRetried)},
 	{name: "overruled", spec: lines(expectsPay), before: steps(ends), after: steps(run("resolve --done --as=editor"), succeeds)},
 	{
-		name: "forced-and-unsent", script: "pay",
-		before: steps(ends, deleted, appliedWithOtherText, ends, suspend(true), run("retry --force"), isSuspended),
-		after:  steps(suspend(false)),
+		name: "forced-and-unsent", script: "pay lose",
+		before: steps(
+			isUnknown, run("resolve --abandon"), ends, deleted,
+			applied, ends, suspend(true), run("retry --force"), isSuspended,
+		),
+		after: steps(suspend(false)),
 	},
 
 	{name: "retry-due", script: "fail", spec: lines(retryLater, repeatable), before: steps(awaitsRetry), isBrief: true, serverSide: true},
@@ -197,11 +200,6 @@ func suspend(value bool) step {
 
 func applied(p *player) {
 	p.Kubectl("apply", "--filename", p.manifestPath(), fmt.Sprint("--server-side=", p.serverSide))
-}
-
-func appliedWithOtherText(p *player) {
-	p.writeManifest(p.script + " again")
-	applied(p)
 }
 
 func deleted(p *player) { p.Kubectl("delete", "delegation", p.name) }
