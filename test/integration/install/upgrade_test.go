@@ -163,7 +163,8 @@ func isAsGuardedAs(p, twin *player) {
 		got := d.Status
 
 		lacksForce := want.RetryNeedsForce && !got.RetryNeedsForce
-		lacksVerdict := want.Verdict.Outcome != "" && got.Verdict.Outcome == ""
+		isGuard := want.Verdict.Outcome != "" && want.Verdict.Outcome != v1alpha1.VerdictNoCall
+		lacksVerdict := isGuard && got.Verdict.Outcome == ""
 		lacksRejection := want.Verdict.AfterRejection && !got.Verdict.AfterRejection
 		return !lacksForce && !lacksVerdict && !lacksRejection, harness.Describe(d)
 	})

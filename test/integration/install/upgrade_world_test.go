@@ -193,7 +193,7 @@ spec:
 func (team *team) playUntilCrash(stories []story) {
 	var outcomes sync.Map
 	begin := func(p *player) {
-		p.writeManifest(p.script)
+		p.writeManifest()
 		applied(p)
 		p.take(p.before)
 		outcomes.Store(p.name, p.outcome)
@@ -263,7 +263,7 @@ func (p *player) manifestPath() string {
 	return filepath.Join(p.dir, p.name+".yaml")
 }
 
-func (p *player) writeManifest(script string) {
+func (p *player) writeManifest() {
 	agentRef := "name: " + cmp.Or(p.agent, "blind")
 	if p.agent == "shared" {
 		agentRef = fmt.Sprintf("name: %s, namespace: %s", p.Namespace, p.op.system.Namespace)
@@ -277,7 +277,7 @@ spec:
   messageId: %[1]s
   message: {parts: [{text: %[1]s %[3]s}]}
   %s
-`, p.name, agentRef, script, strings.Join(p.spec, "\n  "))
+`, p.name, agentRef, p.script, strings.Join(p.spec, "\n  "))
 
 	must(p.t, os.WriteFile(p.manifestPath(), []byte(p.spell(manifest)), 0o600))
 }

@@ -155,7 +155,7 @@ var metadataFields = map[string]fieldChange{
 	v1alpha1.HintAnnotation:        {patch: `"annotations":{"a2a.delegation.dev/hint":"now"}`, acceptedOn: everywhere},
 	v1alpha1.TraceparentAnnotation: {patch: `"annotations":{"a2a.delegation.dev/traceparent":"forged"}`, acceptedOn: everywhere},
 	v1alpha1.NotifiedAnnotation:    {patch: `"annotations":{"a2a.delegation.dev/notified":"{}"}`, acceptedOn: everywhere},
-	v1alpha1.ReceiptFormatLabel:    {patch: `"labels":{"a2a.delegation.dev/receipt-format":"1"}`},
+	v1alpha1.ReceiptFormatLabel:    {patch: `"labels":{"a2a.delegation.dev/receipt-format":"1"}`, acceptedOn: "schedule"},
 	v1alpha1.ScheduleLabel:         {patch: `"labels":{"a2a.delegation.dev/schedule":"other"}`, acceptedOn: "schedule"},
 	v1alpha1.DeliveryFinalizer: { // the job has it already
 		patch:      `"finalizers":["a2a.delegation.dev/delivery"]`,
