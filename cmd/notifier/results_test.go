@@ -52,13 +52,21 @@ func TestCompletedJobIsSentOnceWithItsResultAndALink(t *testing.T) {
 		"link":  conversations + "/long",
 		"text":  "The result has 2011 bytes. Its beginning:\nresult of b" + strings.Repeat("x", 1010) + "…",
 	})
+}
 
-	t.Log("A result that is too large to store is reported as incomplete")
-	s.Create(s.Script("huge", "now size=5000000").MessageID("c").Build())
-	checkJSON(t, webhook.at(t, 2), map[string]string{
-		"title": s.Namespace + "/huge: the work for agent finance has completed, but results are missing",
-		"link":  conversations + "/huge",
-		"text":  "The result has 5000011 bytes and wasn't stored completely. Its beginning:\nresult of c" + strings.Repeat("x", 1010) + "…",
+func TestMissingResultIsReportedAsAFailure(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	webhook := subscribeToBodies(t, s, "on-failure")
+	startNotifier(t, s)
+	s.StartManager()
+
+	s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build(), s.Script("huge", "now size=5000000").Build())
+
+	checkJSON(t, webhook.at(t, 0), map[string]string{
+		"title": s.Namespace + "/huge: the work for agent finance is done, but its result is missing (ResultMissing)",
+		"link":  "https://ui.example.com/conversation/" + s.Namespace + "/huge",
+		"text":  s.AwaitReason("huge", v1alpha1.ReasonResultMissing).Status.Message(),
 	})
 }
 
