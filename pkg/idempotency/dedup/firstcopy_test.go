@@ -152,6 +152,7 @@ func TestTakeoverDoesNotRepeatAReplyThatTheSDKDidNotStore(t *testing.T) {
 		}
 		go func() { _, _ = agent.SendMessage(asUser("ann"), newReply("m", task)) }()
 		time.Sleep(dedup.DefaultLease + time.Second)
+		synctest.Wait()
 
 		// A new handler doesn't know the first copy's execution, as after a restart.
 		agent.useSDKOptions(a2asrv.WithTaskStore(agent.table.Track(agent.tasks)), dedup.WithDurableReplies())
