@@ -86,7 +86,8 @@ func (r Response) mayBeApproved(call toolCall) bool {
 func mergeReports(reports []wire.ToolReport) []toolCall {
 	calls := make([]toolCall, 0, len(reports))
 	latest := map[callKey]int{}
-	round, followsResult := 0, false
+	round := 0
+	followsResult := false
 
 	for _, report := range reports {
 		next := readReport(report)
@@ -106,7 +107,8 @@ func mergeReports(reports []wire.ToolReport) []toolCall {
 		if followsResult {
 			round++
 		}
-		next.round, followsResult = round, report.Result != nil
+		next.round = round
+		followsResult = report.Result != nil
 
 		latest[next.callKey] = len(calls)
 		calls = append(calls, next)

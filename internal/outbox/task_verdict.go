@@ -61,8 +61,13 @@ func (dec jobDecision) judgeFailure(draft *statusDraft, evidence *Evidence) v1al
 
 	hasCalls := evidence.HasCalls || len(draft.Tools) > 0
 	inheritsWork := dec.record.Predecessor().Reason == v1alpha1.ReasonFailedAfterWork
-	provesNoCall := dec.Agent.ReportsAllWork && evidence.ShowsAllCalls && !hasCalls && !inheritsWork
-	needsCheck := (hasCalls && !dec.spec.SafeToRepeat) || dec.expectsTools() || verdict.AfterRejection || inheritsWork
+
+	showsAllWork := dec.Agent.ReportsAllWork && evidence.ShowsAllCalls
+	provesNoCall := showsAllWork && !hasCalls && !inheritsWork
+
+	hasUnrepeatableCalls := hasCalls && !dec.spec.SafeToRepeat
+	mayHaveWorked := hasUnrepeatableCalls || dec.expectsTools() || inheritsWork
+	needsCheck := mayHaveWorked || verdict.AfterRejection
 
 	switch {
 	case provesNoCall && (draft.hasFailed() || dec.hasQuestionTimedOut()):

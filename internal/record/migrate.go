@@ -92,8 +92,9 @@ func mayHaveFailedAfterWork(d *v1alpha1.Delegation) bool {
 	failed := d.Status.State == v1alpha1.TaskStateFailed || d.Status.State == v1alpha1.TaskStateRejected
 	expectsTools := d.Spec.Expect != nil && len(d.Spec.Expect.Tools) > 0
 	mayRepeatCalls := len(d.Status.Tools) > 0 || !d.Status.Phase.Finished()
+	lacksConsent := mayRepeatCalls && !d.Spec.SafeToRepeat
 
-	return failed && (expectsTools || (mayRepeatCalls && !d.Spec.SafeToRepeat))
+	return failed && (expectsTools || lacksConsent)
 }
 
 // doubtFailure migrates a failure that has no verdict, and so no proof that no tool was called.

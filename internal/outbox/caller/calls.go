@@ -41,7 +41,10 @@ func HasExpired(call outbox.Call, now time.Time) bool {
 // whether the task belongs to an earlier Delegation with the same messageId, and what an ended task's tools did.
 func NeedsHistory(call outbox.Call, response wire.Result) bool {
 	task := response.Task
-	return task != nil && len(task.UserMessages) == 0 && (call.NeedsHistory || task.State.Terminal())
+	if task == nil || len(task.UserMessages) > 0 {
+		return false
+	}
+	return call.NeedsHistory || task.State.Terminal()
 }
 
 // CopyHistory gives a task what a poll has read from its history. If the poll, which may be nil, doesn't show the same
