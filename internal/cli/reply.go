@@ -147,7 +147,8 @@ func (p *plugin) isDelegation(ctx context.Context, name string) bool {
 
 func (r *replyCommand) hasReplyFlags() bool {
 	hasValues := len(r.choices) > 0 || len(r.values) > 0
-	return r.approve || r.reject || hasValues || !reflect.ValueOf(r.Spec.Message).IsZero()
+	hasDecision := r.approve || r.reject
+	return hasDecision || hasValues || !reflect.ValueOf(r.Spec.Message).IsZero()
 }
 
 // canPromptFor reports whether the user can type the reply. Redirected output means that they only want to read the

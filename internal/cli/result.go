@@ -42,7 +42,8 @@ func isCompletedJob(d *v1alpha1.Delegation) bool {
 // hasUnverifiedResult reports whether a job has a main result, although it has failed for lack of evidence.
 func hasUnverifiedResult(d *v1alpha1.Delegation) bool {
 	main := d.Status.FindArtifact("")
-	return main != nil && !main.Truncated && !isCompletedJob(d) && state.CanMarkFailureDone(d)
+	hasWholeResult := main != nil && !main.Truncated
+	return hasWholeResult && !isCompletedJob(d) && state.CanMarkFailureDone(d)
 }
 
 func hasPrintableResult(d *v1alpha1.Delegation) bool {

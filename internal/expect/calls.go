@@ -46,6 +46,9 @@ type toolCall struct {
 	value gjson.Result
 	// failed is true if value is an error.
 	failed bool
+	// negative is true if value has a status such as "declined". That is no error, because a tool that looks a payment
+	// up returns it too, so a job can expect it.
+	negative bool
 	// turn is the number of user messages before the latest report.
 	turn int
 	// round counts the model's steps. Calls that it has made at once share a round, since their order means nothing.

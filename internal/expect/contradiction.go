@@ -28,9 +28,9 @@ func FindContradiction(listed []v1alpha1.ToolStatus, response Response) string {
 		}
 
 		if slices.ContainsFunc(listed, func(other v1alpha1.ToolStatus) bool { return other.Name == tool.Name }) {
-			return "its last call of " + tool.Name + " has failed"
+			return "its last call of " + tool.Name + " has failed or was declined"
 		}
-		return "its last call of a tool has failed"
+		return "its last call of a tool has failed or was declined"
 	}
 	return ""
 }
@@ -40,9 +40,14 @@ func (r Response) HasSuccessfulCall() bool {
 	return slices.ContainsFunc(r.work(), func(call toolCall) bool { return call.stage == returned && !call.failed })
 }
 
-// work returns the calls without the framework's own steps, which can't make up for a failure before them.
+// work returns the calls without the framework's own steps, which can't make up for a failure before them. A call with
+// a negative status counts as failed.
 func (r Response) work() []toolCall {
-	return slices.DeleteFunc(slices.Clone(r.calls), toolCall.isFrameworkStep)
+	calls := slices.DeleteFunc(slices.Clone(r.calls), toolCall.isFrameworkStep)
+	for i := range calls {
+		calls[i].failed = calls[i].failed || calls[i].negative
+	}
+	return calls
 }
 
 // lastRound returns the calls that the model has made last.

@@ -13,7 +13,7 @@ import (
 
 func TestFindContradiction(t *testing.T) {
 	const (
-		paymentFailed = "its last call of pay has failed"
+		paymentFailed = "its last call of pay has failed or was declined"
 		asksApproval  = `{"role":"agent","parts":[{"metadata":{"adk_type":"function_call"},"data":` +
 			`{"id":"9","name":"adk_request_confirmation","args":{"originalFunctionCall":{"id":"1","name":"pay"}}}}]}`
 	)
@@ -35,6 +35,13 @@ func TestFindContradiction(t *testing.T) {
 			task: history(jobMessage, call("1", "look", success), call("2", "pay", failure)),
 			want: paymentFailed,
 		},
+		"so is a status that says no": {
+			task: history(jobMessage, call("1", "pay", `{"status":"Declined"}`)),
+			want: paymentFailed,
+		},
+		"a status that says no before the last round is none": {
+			task: history(jobMessage, call("1", "look", `{"status":"failed"}`), call("2", "pay", success)),
+		},
 		"a call beside the failure doesn't make up for it": {
 			task: history(jobMessage, startsCall("1", "pay"), startsCall("2", "look"),
 				reportsCall("1", "pay", failure), reportsCall("2", "look", success)),
@@ -55,7 +62,7 @@ func TestFindContradiction(t *testing.T) {
 		"a name that may be data stays out of it": {
 			store: v1alpha1.OutputNone,
 			task:  history(jobMessage, call("1", "check_DE89", failure)),
-			want:  "its last call of a tool has failed",
+			want:  "its last call of a tool has failed or was declined",
 		},
 	}
 

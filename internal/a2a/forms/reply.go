@@ -293,7 +293,8 @@ func (f Field) parseValues(texts []string) ([]any, error) {
 	var values []any
 	for _, text := range texts {
 		validJSON := json.Valid([]byte(text))
-		if f.Type == "string" || f.sentAsText || (f.Type == "" && !validJSON) {
+		takesText := f.Type == "string" || f.sentAsText
+		if takesText || (f.Type == "" && !validJSON) {
 			values = append(values, text)
 			continue
 		}

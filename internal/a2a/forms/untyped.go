@@ -81,7 +81,8 @@ func (r *Request) rejectionInWords(answer Answer) *Answer {
 // must be normalized.
 func (r *Request) resolveUntypedValues(answer *Answer) error {
 	var values []*string
-	if r.Untyped() && len(r.Fields) <= 1 && answer.isTextOnly() && !r.isHandwritten(answer) {
+	wantsOneUntypedValue := r.Untyped() && len(r.Fields) <= 1
+	if wantsOneUntypedValue && answer.isTextOnly() && !r.isHandwritten(answer) {
 		values = append(values, &answer.Text)
 	}
 	for _, field := range r.Fields {
