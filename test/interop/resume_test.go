@@ -101,16 +101,7 @@ func TestPythonAdaptersAfterACrash(t *testing.T) {
 		},
 	}
 
-	for _, f := range []*framework{adkExample, langGraphExample} {
-		t.Run(f.name(), func(t *testing.T) {
-			requireAgent(t, f.directory)
-			t.Parallel()
-
-			for name, run := range cases {
-				t.Run(name, func(t *testing.T) { run(newSettlement(t, f)) })
-			}
-		})
-	}
+	runAtBothAdapters(t, cases)
 }
 
 func TestPythonGraphReportsParallelCallsBeforeTheirResults(t *testing.T) {

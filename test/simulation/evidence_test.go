@@ -242,7 +242,8 @@ func (h *history) checkAgentsWord(j *job, v *version) {
 	d := v.delegation
 	t := h.findTask(d.Status.TaskID)
 	isInherited := journalField(d, "predecessor.phase").Str == string(v1alpha1.PhaseCompleted) || !journalField(d, "judged").Bool()
-	if t == nil || !record.HasSucceeded(&d.Status) || isResolvedAsDone(d) || isInherited {
+	succeededByItself := record.HasSucceeded(&d.Status) && !isResolvedAsDone(d) && !isInherited
+	if t == nil || !succeededByItself {
 		return
 	}
 

@@ -108,7 +108,8 @@ func hasCancelingRejection(d *v1alpha1.Delegation) bool {
 // isRestoredRejection reports whether a job has its rejection only from the journal, so that its status names no task.
 func isRestoredRejection(d *v1alpha1.Delegation) bool {
 	end := record.Read(d).End
-	return d.Status.TaskID == "" && end != nil && end.Task != "" && end.Reason == v1alpha1.ReasonApprovalRejected
+	hasRejectedTask := end != nil && end.Task != "" && end.Reason == v1alpha1.ReasonApprovalRejected
+	return hasRejectedTask && d.Status.TaskID == ""
 }
 
 // checkUnsentRejection checks that only a rejection completes without being sent.

@@ -28,16 +28,18 @@ func (r *fakeReplica) presumeAttempt(scope *reconcileScope, step outbox.PresumeA
 // ends only if the agent has made a promise.
 func (s *sim) checkUnsentSinceBackup(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	backedUp := s.facts[attempt.id].backedUp
-	if d.Labels[veleroLabel] == "" || backedUp == nil || backedUp.UID == d.UID || isReply(d) {
+	isRestored := d.Labels[veleroLabel] != "" && backedUp != nil && backedUp.UID != d.UID
+	if !isRestored || isReply(d) {
 		return
 	}
 
 	saved := record.Read(backedUp)
 	current := record.Read(d)
 	continuesBackup := current.Retry.Number == saved.Retry.Number && current.LatestAttempt() == saved.LatestAttempt()
+	wasNeverSent := saved.IsUnsent() && current.IsUnsent()
 	hasPromise := !attempt.Contract.DeduplicatedUntil.IsZero() || !attempt.Contract.ListedUntil.IsZero()
 
-	if saved.IsUnsent() && current.IsUnsent() && continuesBackup && !hasPromise {
+	if wasNeverSent && continuesBackup && !hasPromise {
 		s.violate(promiseOneTask, "attempt %d of %s begins, and the old cluster may have made it after the backup", attempt.Number, d.Name)
 	}
 }

@@ -39,7 +39,8 @@ func (s *sim) checkEndAfterRejection(old, next *v1alpha1.Delegation) {
 
 	reason := next.Status.Reason()
 	hasOtherCause := next.Status.State == v1alpha1.TaskStateCompleted || reason == v1alpha1.ReasonTaskNotFound
-	if next.Status.Phase.Finished() && reason != v1alpha1.ReasonApprovalRejected && !hasOtherCause && next.Spec.Resolution == nil {
+	endsOtherwise := next.Status.Phase.Finished() && reason != v1alpha1.ReasonApprovalRejected
+	if endsOtherwise && !hasOtherCause && next.Spec.Resolution == nil {
 		s.violate(promiseWithheld, "%s was rejected, and ends as %s", next.Name, formatStatus(next))
 	}
 }

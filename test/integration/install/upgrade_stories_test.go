@@ -86,16 +86,18 @@ func unjudgedStories() []story {
 		{name: "oversized", script: "huge", before: steps(ends)},
 	} {
 		s.agent = "listing"
-		redone, lost, restored := s, s, s
 
+		redone := s
 		redone.name += "-and-deleted"
 		redone.before = slices.Concat(s.before, steps(deleted))
 		redone.after = steps(applied, ends, deleted, applied)
 
+		lost := s
 		lost.name += "-and-forgotten"
 		lost.before = slices.Concat(s.before, steps(deleted, forgotten))
 		lost.after = redone.after
 
+		restored := s
 		restored.name += "-and-restored"
 		restored.whileDown = steps(statusLost)
 
