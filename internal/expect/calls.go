@@ -44,10 +44,10 @@ type toolCall struct {
 	stage stage
 	// value is what the tool has returned, without the framework's wrappers.
 	value gjson.Result
-	// failed is true if value is an error.
+	// failed is true if value is an error, or is negative.
 	failed bool
-	// negative is true if value has a status such as "declined". That is no error, because a tool that looks a payment
-	// up returns it too, so a job can expect it.
+	// negative is true if value is no error but says no, as the status "declined" does. A tool that only looks a
+	// payment up returns that too, so a pattern can expect it.
 	negative bool
 	// turn is the number of user messages before the latest report.
 	turn int

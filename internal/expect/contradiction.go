@@ -40,14 +40,9 @@ func (r Response) HasSuccessfulCall() bool {
 	return slices.ContainsFunc(r.work(), func(call toolCall) bool { return call.stage == returned && !call.failed })
 }
 
-// work returns the calls without the framework's own steps, which can't make up for a failure before them. A call with
-// a negative status counts as failed.
+// work returns the calls without the framework's own steps, which can't make up for a failure before them.
 func (r Response) work() []toolCall {
-	calls := slices.DeleteFunc(slices.Clone(r.calls), toolCall.isFrameworkStep)
-	for i := range calls {
-		calls[i].failed = calls[i].failed || calls[i].negative
-	}
-	return calls
+	return slices.DeleteFunc(slices.Clone(r.calls), toolCall.isFrameworkStep)
 }
 
 // lastRound returns the calls that the model has made last.

@@ -32,6 +32,5 @@ func (dec jobDecision) timesExpected(name string) int32 {
 // hasEndedUnjudged reports whether the job recovers a task that an earlier format has taken on the agent's word. That
 // job has had its outcome, although a restore or a receipt doesn't say which.
 func (dec jobDecision) hasEndedUnjudged() bool {
-	neverSawTask := dec.status.State == "" && dec.record.HasMissedTaskStart()
-	return dec.record.Unjudged && neverSawTask && !dec.record.Predecessor().Phase.Finished()
+	return dec.record.RecoversUnjudgedTask() && !dec.record.Predecessor().Phase.Finished()
 }

@@ -108,7 +108,7 @@ func (t *task) isRejectedByFramework() bool {
 	return t.isRejected() && !t.ToolAsksItself
 }
 
-// hasToolError reports whether the tool "pay" returns an error. It has to if it declines for a job that expects only its name.
+// hasToolError reports whether a call of the tool "pay" fails. It has to if it declines for a job that expects only its name.
 func (t *task) hasToolError() bool {
 	errsAfterPayment := t.willFail && t.ToolFault == toolErrs
 	declinesByError := t.pretends && t.Evidence == nameEvidence
@@ -127,10 +127,12 @@ func (t *task) payment() map[string]any {
 	switch {
 	case t.isRejectedByFramework():
 		return map[string]any{"error": "This tool call is rejected."}
-	case t.hasToolError():
-		return map[string]any{"account": account, "error": "declined"}
-	case t.pretends || t.isRejected():
+	case t.hasToolError() && t.pretends:
 		return map[string]any{"account": account, "state": "declined"}
+	case t.hasToolError():
+		return map[string]any{"account": account, "error": "timeout"}
+	case t.pretends || t.isRejected():
+		return map[string]any{"account": account, "state": "on hold"}
 	default:
 		return map[string]any{"account": account, "state": "paid"}
 	}

@@ -350,8 +350,8 @@ spec:
                             items:
                               description: |-
                                 ExpectedTool is one call of a tool that has to succeed. A call hasn't succeeded if its result is marked as an error,
-                                has a non-empty member "error", the status "error" or a false member "ok" or "success", or is a
-                                framework's placeholder or rejection.
+                                has a non-empty member "error" or the status "error", or is a framework's placeholder or rejection. A result that
+                                says no, as the status "declined" or a false member "ok" does, is evidence only for a response or a text.
                               properties:
                                 name:
                                   description: |-

@@ -32,8 +32,10 @@ func (m *Memory) GatherEvidence(d *v1alpha1.Delegation, targets record.Targets) 
 }
 
 func readEvidence(job *v1alpha1.Delegation, result *outbox.CallResult) *outbox.Evidence {
-	response := expect.NewResponse(&result.Result, record.Read(job).SentMessageID())
+	stored := record.Read(job)
+	response := expect.NewResponse(&result.Result, stored.SentMessageID())
 	response.Questions = job.Status.Questions
+	response.TrustsNames = stored.RecoversUnjudgedTask()
 
 	evidence := &outbox.Evidence{
 		Generation:    job.Generation,
