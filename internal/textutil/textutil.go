@@ -1,7 +1,8 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package textutil cleans and truncates untrusted text, such as an agent's, before it is stored or printed.
+// Package textutil cleans and truncates untrusted text, such as an agent's, before it is stored or printed. It also
+// decodes the text files that users save.
 //
 // Cleaning removes the characters that control a terminal or the direction of writing, because kubectl prints a status
 // verbatim. All limits are in bytes, and no function splits a UTF-8 character.
