@@ -153,8 +153,10 @@ linters:
           - "**/internal/a2a/wire/*.go"
           - "**/internal/a2a/egress/*.go"
           - "!$test"
+          allow:
+          - github.com/delegation-dev/delegation-operator/internal/textutil
           deny:
-          - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: wire and egress import only the API}
+          - {pkg: github.com/delegation-dev/delegation-operator/internal, desc: wire and egress import only the API and textutil}
         caller-expect-and-schedule-are-pure:
           list-mode: lax
           files:

@@ -10,13 +10,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const jwksTimeout = 10 * time.Second
@@ -113,7 +114,7 @@ func (o *options) newKeySource(ctx context.Context) (func() oidc.KeySet, error) 
 }
 
 func loadKeySet(file string) (oidc.KeySet, error) {
-	data, err := os.ReadFile(file)
+	data, err := textutil.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}

@@ -96,6 +96,14 @@ func TestKeyFileIsReloadedUnlessInvalid(t *testing.T) {
 	wantSender(t, identify(current.sign(t, nil)), tokenSender)
 }
 
+func TestKeyFileMayHaveAByteOrderMark(t *testing.T) {
+	signer := newIssuer(t)
+
+	identify := newIdentifier(t, jwtFlags+"--jwks-file="+writeFile(t, "\ufeff"+signer.keySet))
+
+	wantSender(t, identify(signer.sign(t, nil)), tokenSender)
+}
+
 type claims = map[string]any
 
 // issuer signs tokens with a key of its own.

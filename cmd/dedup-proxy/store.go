@@ -8,9 +8,9 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
-	"os"
 	"strings"
 
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/postgres"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/sqlite"
@@ -47,7 +47,7 @@ func (o *options) readStoreLocation() (string, error) {
 		return o.store, nil
 	}
 
-	data, err := os.ReadFile(o.storeFile)
+	data, err := textutil.ReadFile(o.storeFile)
 	if err != nil {
 		return "", err
 	}

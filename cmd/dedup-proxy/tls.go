@@ -8,7 +8,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
+
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // newServerTLS returns the listener's TLS configuration, or nil if the proxy serves plain HTTP.
@@ -18,7 +19,7 @@ func (o *options) newServerTLS() (*tls.Config, error) {
 	}
 
 	certificate, err := reloadOnChange(o.tlsCert, func(file string) (tls.Certificate, error) {
-		return tls.LoadX509KeyPair(file, o.tlsKey)
+		return loadKeyPair(file, o.tlsKey)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert, --tls-key: %w", err)
@@ -39,13 +40,23 @@ func (o *options) newServerTLS() (*tls.Config, error) {
 	return config, nil
 }
 
+func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	certificate, certErr := textutil.ReadFile(certFile)
+	key, keyErr := textutil.ReadFile(keyFile)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+
+	return tls.X509KeyPair(certificate, key)
+}
+
 // loadCAs reads a PEM bundle. It returns nil if no file is given.
 func loadCAs(file string) (*x509.CertPool, error) {
 	if file == "" {
 		return nil, nil
 	}
 
-	data, err := os.ReadFile(file)
+	data, err := textutil.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}

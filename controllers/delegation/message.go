@@ -123,6 +123,12 @@ func (r *Reconciler) assemble(ctx context.Context, rc *reconciliation) (*builtMe
 		return &builtMessage{uid: d.UID, envelope: envelope, body: body}, nil
 	}
 
+	if record.Read(d).Attempt == nil {
+		for _, warning := range built.Warnings {
+			r.emitEvent(d, &record.Event{Warning: true, Reason: "InputNotUTF8", Message: warning})
+		}
+	}
+
 	body := outbox.Body{Digest: built.Digest, Content: built.Content, Inputs: built.Inputs}
 	if d.Spec.Continues != nil {
 		spec.setIntent(&body, d.Spec.Message)

@@ -15,6 +15,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // An agent may quote what a message took from a Secret, and users who may not read that Secret can read what we store
@@ -74,9 +75,10 @@ func (m *secretMemory) list() []string {
 	return slices.Clone(m.values)
 }
 
-// secretValue returns the part of a Secret's content that is redacted. An agent rarely quotes the final line break.
+// secretValue returns the part of a Secret's content that is redacted. An agent rarely quotes a byte order mark, or the
+// final line break.
 func secretValue(content []byte) string {
-	return strings.TrimSpace(string(content))
+	return strings.TrimSpace(string(textutil.Decode(content)))
 }
 
 // secretMemoryOf returns the memory of the Delegation's job. A reply shares it, because both have to see the same text

@@ -24,6 +24,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -72,7 +73,7 @@ func (a *agentConnection) readToken(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 
-	token := bytes.TrimSpace(content)
+	token := bytes.TrimSpace(textutil.Decode(content))
 	isInvalid := func(r rune) bool { return r > unicode.MaxASCII || unicode.IsControl(r) }
 	if len(token) == 0 || bytes.ContainsFunc(token, isInvalid) {
 		return nil, errors.New("the content must be only the token, as one line of ASCII text")

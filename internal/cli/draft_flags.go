@@ -19,6 +19,7 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
@@ -141,15 +142,16 @@ func (p *plugin) readText(ctx context.Context, text string) (v1alpha1.Part, erro
 	if err != nil {
 		return v1alpha1.Part{}, err
 	}
-	return parseText(string(decodeUTF16(content)))
+	return parseText(string(textutil.Decode(content)))
 }
 
-// parseText refuses invalid bytes. JSON would replace them, and the agent would get a different text.
+// parseText refuses invalid bytes. JSON would replace them, and the agent would get a different text. NUL
+// bytes are the sign of UTF-16 without a byte order mark.
 func parseText(text string) (v1alpha1.Part, error) {
 	if isBlank(text) {
 		return v1alpha1.Part{}, errors.New("it is empty")
 	}
-	if !utf8.ValidString(text) {
+	if !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
 		return v1alpha1.Part{}, errors.New("it is not UTF-8; convert it, for example with iconv")
 	}
 	if len(text) > maxInlineFileBytes {

@@ -73,8 +73,9 @@ func (d *draft) addFile(ctx context.Context, location string) error {
 		return err
 	}
 
-	mediaType := compose.GuessMediaType(name)
-	content = d.convertText(mediaType, name, content)
+	mediaType := wire.MediaTypeOf(name)
+	content = convertText(mediaType, name, content)
+	d.warnOfEncoding(mediaType, name, content)
 	if len(content) > maxFileBytes {
 		return errors.New("it is larger than 1 MiB as UTF-8; " + urlAdvice)
 	}
@@ -143,7 +144,7 @@ func parseURL(text string) (v1alpha1.Part, error) {
 	}
 
 	_, name := path.Split(link.Path)
-	return v1alpha1.Part{URL: &text, Filename: name, MediaType: compose.GuessMediaType(name)}, nil
+	return v1alpha1.Part{URL: &text, Filename: name, MediaType: wire.MediaTypeOf(name)}, nil
 }
 
 // copyFiles reads the large files of a Delegation, so that its copy has its own ConfigMaps and outlives it. nameFiles
@@ -159,14 +160,14 @@ func (d *draft) copyFiles(ctx context.Context, source *v1alpha1.Delegation) erro
 		if err := d.client.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: ref.Name}, stored); err != nil {
 			return fmt.Errorf("read the file %s: %w", part.Filename, err)
 		}
-		d.files = append(d.files, largeFile{content: storedContent(stored), ref: ref})
+		d.files = append(d.files, largeFile{content: storedContent(stored, fileKey), ref: ref})
 	}
 	return nil
 }
 
 // storedContent returns the file in a ConfigMap. It also reads data, where kubectl create configmap stores text.
-func storedContent(cm *corev1.ConfigMap) []byte {
-	return slices.Concat(cm.BinaryData[fileKey], []byte(cm.Data[fileKey]))
+func storedContent(cm *corev1.ConfigMap, key string) []byte {
+	return slices.Concat(cm.BinaryData[key], []byte(cm.Data[key]))
 }
 
 // nameFiles completes the message's references to its large files.
@@ -196,7 +197,10 @@ func (d *draft) buildConfigMaps(object *v1alpha1.Delegation) (list []*corev1.Con
 // checkFiles verifies that the large files can be stored and sent, before the Delegation is created. An approver
 // couldn't even delete a reply that waits for its file. It also warns about files that the agent may ignore.
 func (d *draft) checkFiles(ctx context.Context, object *v1alpha1.Delegation) error {
-	d.warnOfUnacceptedFiles(ctx, object)
+	if d.dryRun != "client" {
+		d.warnOfConfigMapEncodings(ctx, object)
+		d.warnOfUnacceptedFiles(ctx, object)
+	}
 
 	if len(d.files) == 0 {
 		return nil
@@ -237,7 +241,7 @@ func (d *draft) findConfigMap(ctx context.Context, wanted *corev1.ConfigMap) (*c
 		return nil, client.IgnoreNotFound(err)
 	}
 
-	if !bytes.Equal(storedContent(stored), storedContent(wanted)) {
+	if !bytes.Equal(storedContent(stored, fileKey), storedContent(wanted, fileKey)) {
 		return nil, fmt.Errorf("the ConfigMap exists with other content: %s",
 			d.prompt.Kubectl("delete configmap", stored.Namespace, stored.Name))
 	}

@@ -10,54 +10,59 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // An agent may drop a binary part and still complete the task, as OpenClaw 2026.9.6 does. This file converts the text
 // that would become such a part, and warns about the rest. It refuses nothing, because many agents read more formats
 // than their cards declare.
 
-// decodeUTF16 converts UTF-16 text with a byte order mark, which Windows PowerShell writes, to UTF-8. It returns any
-// other content unchanged.
-func decodeUTF16(content []byte) []byte {
-	text, err := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Bytes(content)
-	if err != nil || len(text) == 0 {
-		return content
-	}
+// convertText returns the content of a text file as UTF-8, and any other file unchanged.
+func convertText(mediaType, name string, content []byte) []byte {
+	text := textutil.Decode(content)
 
-	// UTF-32 and binary formats can begin with the same two bytes.
-	if bytes.ContainsAny(text, "\x00\uFFFD") {
+	// UTF-32 and binary formats can begin like UTF-16.
+	isText := wire.IsText(mediaType, name, text) && !bytes.ContainsAny(text, "\x00\uFFFD")
+	if !isText || len(text) == 0 {
 		return content
 	}
 	return text
 }
 
-// convertText returns the content of a text file as UTF-8, and any other file unchanged. If the text's encoding is
-// unknown, it warns instead, because a wrong guess would change the text.
-func (p *plugin) convertText(mediaType, name string, content []byte) []byte {
-	if !wire.IsText(mediaType, name, nil) {
-		return content
+func (p *plugin) warnOfEncoding(mediaType, name string, content []byte) {
+	if warning := message.EncodingWarning(mediaType, name, content); warning != "" {
+		p.note("warning: %s", warning)
 	}
-	content = decodeUTF16(content)
+}
 
-	// Like Git, take content of an unknown type for binary if it has a NUL byte.
-	binary := mediaType == "" && bytes.ContainsRune(content, 0)
-	if !binary && !utf8.Valid(content) {
-		p.note("warning: %s isn't UTF-8, so it is sent as binary, which the agent may ignore. "+
-			"If it is text, convert it with iconv.", cmp.Or(name, "standard input"))
+// warnOfConfigMapEncodings checks the user's own ConfigMaps. The operator does that too, but only in an Event.
+func (d *draft) warnOfConfigMapEncodings(ctx context.Context, object *v1alpha1.Delegation) {
+	for _, part := range object.Spec.Message.Parts {
+		ref := ptr.Deref(part.ValueFrom, v1alpha1.ValueSource{}).ConfigMapKeyRef
+		if ref == nil || fileDigestSuffix.MatchString(ref.Name) {
+			continue
+		}
+
+		stored := &corev1.ConfigMap{}
+		if err := d.client.Get(ctx, client.ObjectKey{Namespace: object.Namespace, Name: ref.Name}, stored); err != nil {
+			continue // the job waits for a missing one
+		}
+		d.warnOfEncoding(part.MediaType, cmp.Or(part.Filename, ref.Key), storedContent(stored, ref.Key))
 	}
-	return content
 }
 
 // warnOfUnacceptedFiles warns about each binary file whose media type the agent's card doesn't list.
 func (d *draft) warnOfUnacceptedFiles(ctx context.Context, object *v1alpha1.Delegation) {
 	files := d.binaryParts(object)
-	if len(files) == 0 || d.dryRun == "client" {
+	if len(files) == 0 {
 		return
 	}
 

@@ -5,7 +5,9 @@ package cli
 
 import (
 	"fmt"
+	"mime"
 	"net/http"
+	"os"
 	"path"
 	"strings"
 	"testing"
@@ -19,6 +21,24 @@ func TestUTF16FromStandardInputIsConverted(t *testing.T) {
 	got := runInEmptyCluster(t, stdin, "create x --agent finance --text - --dry-run=client -o jsonpath={.spec.message.parts}")
 
 	assert.Equal(t, "parts", got.stdout, `[{"text":"5€"}]`)
+}
+
+func TestAByteOrderMarkIsNoPartOfATypedText(t *testing.T) {
+	stdin := strings.NewReader("\ufeffreject")
+
+	got := runInEmptyCluster(t, stdin, "create x --agent finance --text - --dry-run=client -o jsonpath={.spec.message.parts}")
+
+	assert.Equal(t, "parts", got.stdout, `[{"text":"reject"}]`)
+}
+
+func TestAScriptIsTextWhateverTheHostCallsIt(t *testing.T) {
+	t.Chdir(t.TempDir())
+	assert.Same(t, "the error", mime.AddExtensionType(".sh", "application/x-shellscript"), nil)
+	assert.Same(t, "the error", os.WriteFile("deploy.sh", []byte("make"), 0o600), nil)
+
+	got := runInEmptyCluster(t, nil, "create x --agent finance --file deploy.sh --dry-run=client -o jsonpath={.spec.message.parts[1]}")
+
+	assert.Equal(t, "part", got.stdout, `{"filename":"deploy.sh","text":"make"}`)
 }
 
 // OpenClaw 2026.9.6 drops a binary file and still completes the task, so the warning is the user's only sign.

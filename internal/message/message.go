@@ -81,6 +81,9 @@ type Message struct {
 
 	// InputBytes is the total size of the parts that come from other objects.
 	InputBytes int
+
+	// Warnings are about parts from ConfigMaps that the agent may not be able to read. See [EncodingWarning].
+	Warnings []string
 }
 
 // PartError is an error in one part of a message.
@@ -150,6 +153,7 @@ func BuildAs(
 		Content:    content,
 		Inputs:     digestEachInput(d, builder.parts),
 		InputBytes: builder.inputBytes,
+		Warnings:   builder.warnings,
 	}, nil
 }
 

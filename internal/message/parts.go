@@ -23,6 +23,8 @@ type partsBuilder struct {
 	parts []*a2a.Part
 	// hmacs maps the index of each part that comes from a Secret to the HMAC of its content.
 	hmacs map[int][]byte
+	// warnings are those for Message.Warnings.
+	warnings []string
 	// totalBytes is the size of all content.
 	totalBytes int
 	// inputBytes is the size of the content that comes from other objects.
@@ -104,17 +106,28 @@ func (b *partsBuilder) setContentFrom(part *a2a.Part, from v1alpha1.ValueSource)
 	part.MediaType = cmp.Or(part.MediaType, value.MediaType)
 	part.Filename = cmp.Or(part.Filename, value.Filename)
 	keyRef := ptr.Deref(cmp.Or(from.ConfigMapKeyRef, from.SecretKeyRef), v1alpha1.KeyReference{})
+	name := cmp.Or(part.Filename, keyRef.Key)
+
+	if from.ConfigMapKeyRef != nil {
+		b.checkEncoding(part.MediaType, name, value.Content)
+	}
 
 	switch {
 	case value.URL != "":
 		part.Content = a2a.URL(value.URL)
-	case wire.IsText(part.MediaType, cmp.Or(part.Filename, keyRef.Key), value.Content):
+	case wire.IsText(part.MediaType, name, value.Content):
 		part.Content = a2a.Text(value.Content)
 	default:
 		part.Content = a2a.Raw(value.Content)
 	}
 
 	return len(value.Content) + len(value.URL), nil
+}
+
+func (b *partsBuilder) checkEncoding(mediaType, filename string, content []byte) {
+	if warning := EncodingWarning(mediaType, filename, content); warning != "" {
+		b.warnings = append(b.warnings, warning)
+	}
 }
 
 // encodedLen returns the size of text as a JSON string, in bytes.

@@ -15,7 +15,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -24,6 +23,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 const awsEndpoint = "https://s3.amazonaws.com"
@@ -121,7 +121,7 @@ func (c BucketConfig) loadCredentials() (*credentials.Credentials, []byte, error
 	provider := keyFiles(c.CredentialsDir)
 	_, keysErr := provider.Retrieve()
 
-	caBundle, caErr := os.ReadFile(filepath.Join(c.CredentialsDir, "ca.crt"))
+	caBundle, caErr := textutil.ReadFile(filepath.Join(c.CredentialsDir, "ca.crt"))
 	if errors.Is(caErr, fs.ErrNotExist) {
 		caErr = nil
 	}
@@ -211,8 +211,8 @@ type keyFiles string
 
 // Retrieve implements credentials.Provider.
 func (dir keyFiles) Retrieve() (credentials.Value, error) {
-	id, idErr := os.ReadFile(filepath.Join(string(dir), "accesskey"))
-	secret, secretErr := os.ReadFile(filepath.Join(string(dir), "secretkey"))
+	id, idErr := textutil.ReadFile(filepath.Join(string(dir), "accesskey"))
+	secret, secretErr := textutil.ReadFile(filepath.Join(string(dir), "secretkey"))
 
 	value := credentials.Value{
 		AccessKeyID:     strings.TrimSpace(string(id)),

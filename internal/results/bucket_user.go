@@ -17,6 +17,7 @@ import (
 	"gopkg.in/ini.v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 var errNoCredentials = errors.New("it is in a bucket, and no credentials were found; " +
@@ -111,7 +112,7 @@ func readCABundle(profile map[string]string) ([]byte, error) {
 		return nil, nil
 	}
 
-	caBundle, err := os.ReadFile(path)
+	caBundle, err := textutil.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
 	}

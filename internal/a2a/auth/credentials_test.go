@@ -19,6 +19,8 @@ func TestBearerAuthentication(t *testing.T) {
 		"trims a trailing LF":              {secret: tokenSecret("s3cr3t\n"), want: "Bearer s3cr3t"},
 		"trims a trailing CRLF":            {secret: tokenSecret("s3cr3t\r\n"), want: "Bearer s3cr3t"},
 		"trims surrounding white space":    {secret: tokenSecret(" \t s3cr3t \n\n"), want: "Bearer s3cr3t"},
+		"removes a byte order mark":        {secret: tokenSecret("\ufeffs3cr3t"), want: "Bearer s3cr3t"},
+		"decodes UTF-16":                   {secret: tokenSecret("\xff\xfes\x003\x00\r\x00\n\x00"), want: "Bearer s3"},
 		"rejects an inner LF":              {secret: tokenSecret("s3cr3t\nX-Admin: true"), wantErr: errValueInvalid},
 		"rejects an inner CR":              {secret: tokenSecret("s3c\rr3t"), wantErr: errValueInvalid},
 		"rejects an inner tab":             {secret: tokenSecret("s3c\tr3t"), wantErr: errValueInvalid},

@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // ErrServiceAccountToken is returned for a Secret that holds a ServiceAccount token. Sending it would give the agent
@@ -79,8 +80,8 @@ func (p *Provider) explainReadError(ra *v1alpha1.RemoteAgent, ref *Reference, er
 	}
 }
 
-// Read returns the referenced values in the order of ref.Keys. It fails with ErrKeyNotFound, ErrServiceAccountToken,
-// or an error from ReadAll.
+// Read returns the referenced texts as UTF-8, in the order of ref.Keys. It fails with ErrKeyNotFound,
+// ErrServiceAccountToken, or an error from ReadAll.
 func (p *Provider) Read(ctx context.Context, namespace string, ref Reference) ([][]byte, error) {
 	object, err := p.ReadAll(ctx, namespace, ref.Kind, ref.Name)
 	if err != nil {
@@ -96,7 +97,7 @@ func (p *Provider) Read(ctx context.Context, namespace string, ref Reference) ([
 		if !ok {
 			return nil, fmt.Errorf("key %q %w", key, ErrKeyNotFound)
 		}
-		values = append(values, value)
+		values = append(values, textutil.Decode(value))
 	}
 	return values, nil
 }
@@ -147,7 +148,7 @@ var encodedObject = regexp.MustCompile(`eyJ[\w-]{20,}`)
 // containsServiceAccountToken deliberately ignores the signature and audience. A token that this API server rejects may
 // be valid in another cluster, and the operator may not be allowed to create TokenReviews.
 func containsServiceAccountToken(value []byte) bool {
-	return slices.ContainsFunc(encodedObject.FindAll(value, -1), hasServiceAccountSubject)
+	return slices.ContainsFunc(encodedObject.FindAll(textutil.Decode(value), -1), hasServiceAccountSubject)
 }
 
 func hasServiceAccountSubject(encodedClaims []byte) bool {

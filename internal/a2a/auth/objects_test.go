@@ -45,6 +45,11 @@ func TestServiceAccountTokensAreNoCredentials(t *testing.T) {
 			secret:           tokenSecret("Bearer " + token),
 			wantRefusedField: "spec.authentication.bearer.secretRef",
 		},
+		"refuses a token in UTF-16": {
+			agent:            bearerAgent(),
+			secret:           tokenSecret("\xff\xfe" + strings.Join(strings.Split(token, ""), "\x00") + "\x00"),
+			wantRefusedField: "spec.authentication.bearer.secretRef",
+		},
 		"refuses a token as a password": {
 			agent:            basicAgent(),
 			secret:           basicSecret("u", token),

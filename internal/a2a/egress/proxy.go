@@ -16,11 +16,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"golang.org/x/net/http/httpproxy"
+
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // ProxyConfig holds the values of --egress-proxy and its related flags.
@@ -149,7 +150,7 @@ func (p *proxy) connectHeader() (http.Header, error) {
 
 	var credentials []string
 	for _, name := range []string{"username", "password"} {
-		value, err := os.ReadFile(filepath.Join(p.credentialsDir, name))
+		value, err := textutil.ReadFile(filepath.Join(p.credentialsDir, name))
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // This file recognizes a rejection and a consent without knowing the question. A reply may be neither: a plain no also
@@ -73,7 +74,8 @@ func isRejectWord(text string) bool {
 }
 
 func beginsWithReject(text string) bool {
-	firstLine, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	decoded := textutil.Decode([]byte(text)) // a reply from a ConfigMap is sent with its byte order mark
+	firstLine, _, _ := strings.Cut(strings.TrimSpace(string(decoded)), "\n")
 	return rejectWord.MatchString(firstLine)
 }
 

@@ -17,6 +17,7 @@ func TestTheIntentOfWords(t *testing.T) {
 	}{
 		"Reject\nToo late":           {wantRejection: true},
 		"reject, too much":           {wantRejection: true},
+		"\ufeffreject":               {wantRejection: true},
 		"Rejected.":                  {wantRejection: true},
 		`"reject"`:                   {wantRejection: true},
 		"Reject the second row only": {},
