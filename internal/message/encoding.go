@@ -20,8 +20,8 @@ func EncodingWarning(mediaType, filename string, content []byte) string {
 		return ""
 	}
 
-	// Like Git, take content of an unknown type for binary if it has a NUL byte.
-	if mediaType == "" && hasNUL(textutil.Decode(content)) {
+	// Like Git, take content of an unknown type for binary if it has a NUL byte. Valid UTF-8 is sent as text anyway.
+	if mediaType == "" && !utf8.Valid(content) && hasNUL(textutil.Decode(content)) {
 		return ""
 	}
 	return cmp.Or(filename, "standard input") + " isn't UTF-8, so the agent may ignore or misread it. " +

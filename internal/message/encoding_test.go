@@ -17,7 +17,7 @@ func TestAConfigMapsTextInAnotherEncodingCausesAWarning(t *testing.T) {
 		"UTF-8 doesn't":                             {mediaType: "text/csv", content: "Müller"},
 		"Latin-1 does":                              {mediaType: "text/csv", content: "M\xfcller", wantWarnings: 1},
 		"UTF-16 does, also without a type":          {content: "\xff\xfeM\x00", wantWarnings: 1},
-		"UTF-16 without a byte order mark does":     {mediaType: "text/csv", content: "M\x00u\x00", wantWarnings: 1},
+		"UTF-16 without a byte order mark does":     {content: "M\x00u\x00", wantWarnings: 1},
 		"a binary format doesn't":                   {mediaType: "image/png", content: "\x89PNG"},
 		"binary content of an unknown type doesn't": {content: "\x7fELF\x00\xff"},
 	}
