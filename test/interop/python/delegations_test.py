@@ -347,7 +347,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
 
         self.assertIsNone(await self.question_of(question.job))
         await self.assert_unsuccessful("QuestionClosed", self.jobs.approve(question.job, question.digest, user=BEN))
-        self.assertEqual(await self.jobs.wait(question.job), "Completed")
+        await self.assert_unsuccessful("ApprovalRejected", self.jobs.result(question.job))
         self.assertEqual(count(22, "refunded"), 0)
 
     async def test_a_repeated_approval_leaves_the_next_question_open(self):
