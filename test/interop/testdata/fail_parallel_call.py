@@ -9,7 +9,6 @@ import runpy
 import sys
 
 from langchain import agents
-from langchain.agents.middleware import wrap_tool_call
 from langgraph.checkpoint.sqlite.aio import AsyncSqliteSaver
 
 create_agent = agents.create_agent
@@ -23,17 +22,15 @@ async def put_and_announce(saver, config, writes, *args, **kwargs):
         shipment_stored.set()
 
 
-@wrap_tool_call
-async def fail_refund(request, handler):
-    if request.tool_call["name"] != "refund":
-        return await handler(request)
-
+async def refund(order: str):
+    """Refunds an order."""
     await shipment_stored.wait()
     raise ConnectionError("the bank is down")
 
 
-def create_failing_agent(model, *, middleware, **options):
-    return create_agent(model, middleware=[*middleware, fail_refund], **options)
+def create_failing_agent(model, *, tools, **options):
+    ship, _refund = tools
+    return create_agent(model, tools=[ship, refund], **options)
 
 
 AsyncSqliteSaver.aput_writes = put_and_announce

@@ -1,0 +1,48 @@
+# Copyright The Delegation Operator Authors.
+# SPDX-License-Identifier: Apache-2.0
+
+"""Decides whether the agent's card may declare that all work is reported."""
+
+import inspect
+from collections.abc import Callable
+
+from langchain_core.language_models import BaseChatModel
+from langgraph.graph.state import CompiledStateGraph
+
+
+def reports_all_work(graph: CompiledStateGraph) -> bool:
+    """Returns True only if the graph is certain to do all of its work in tool calls, which GraphExecutor reports first.
+
+    That holds for a graph from create_agent, whatever its tools and their sub-agents do. Plain nodes, callbacks, the
+    model's built-in tools, and custom middleware can all work without a report.
+    """
+    config = graph.config or {}
+    if config.get("metadata", {}).get("ls_integration") != "langchain_create_agent" or config.get("callbacks"):
+        return False
+    if not graph.nodes.keys() <= {"__start__", "model", "tools", "HumanInTheLoopMiddleware.after_model"}:
+        return False
+    if "tools" in graph.nodes and not _is_from_langchain(graph.nodes["tools"].bound._awrap_tool_call):
+        return False
+
+    # LangChain 1.7 keeps these arguments of create_agent only in the closure of the model's node.
+    match inspect.getclosurevars(graph.nodes["model"].bound.afunc).nonlocals:
+        case {"model": BaseChatModel() as model, "default_tools": tools, "awrap_model_call_handler": None}:
+            settings = {**getattr(model, "model_kwargs", {}), **(getattr(model, "extra_body", None) or {})}
+            has_built_in_tools = "tools" in settings or any(isinstance(tool, dict) for tool in tools)
+            return not (has_built_in_tools or model.callbacks or getattr(model, "mcp_servers", None))
+    return False
+
+
+def _is_from_langchain(wrapper: Callable | None) -> bool:
+    """Returns True if all middleware around tool calls is LangChain's own. It runs before a call is reported."""
+    if wrapper is None:
+        return True
+
+    # LangChain 1.7 composes the middleware's methods in pairs.
+    match inspect.getclosurevars(wrapper).nonlocals:
+        case {"outer": outer, "inner": inner}:
+            return _is_from_langchain(outer) and _is_from_langchain(inner)
+
+    middleware = type(getattr(inspect.unwrap(wrapper), "__self__", None))
+    is_from_decorator = middleware.__module__ == "langchain.agents.middleware.types"
+    return middleware.__module__.startswith("langchain.agents.middleware.") and not is_from_decorator

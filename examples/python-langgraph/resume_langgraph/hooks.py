@@ -1,0 +1,72 @@
+# Copyright The Delegation Operator Authors.
+# SPDX-License-Identifier: Apache-2.0
+
+"""Routes each run of a LangChain tool through the current task's CallLog. Importing this module installs the hooks.
+
+A sub-agent inside a tool can't be found from its caller's graph, so the hooks are on the class that all tools share.
+LangChain's callbacks aren't enough: they get neither the tool with its mark, nor its result before that becomes a text.
+"""
+
+import asyncio
+import functools
+from concurrent.futures import Future
+from contextvars import ContextVar
+from typing import Any
+
+from langchain_core.tools import BaseTool, base
+
+from .calls import CallLog
+from .parts import json_text
+
+# Outside a task, this is unset, and tools run as usual.
+current_log: ContextVar[CallLog] = ContextVar("current_log")
+
+_run = BaseTool.run
+_arun = BaseTool.arun
+
+
+@functools.wraps(_arun)
+async def _reported_arun(tool: BaseTool, *args: Any, **options: Any) -> Any:
+    log = current_log.get(None)
+    if log is None:
+        return await _arun(tool, *args, **options)
+
+    call = log.identify(tool, options.get("tool_call_id"))
+    if stored := log.stored_result(call):
+        return stored
+
+    with log.running(call):
+        await asyncio.wrap_future(log.report_start(call))
+        output = await _arun(tool, *args, **options)
+        await asyncio.wrap_future(log.report_output(call, output))
+    return output
+
+
+@functools.wraps(_run)
+def _reported_run(tool: BaseTool, *args: Any, **options: Any) -> Any:
+    log = current_log.get(None)
+    if log is None:
+        return _run(tool, *args, **options)
+
+    call = log.identify(tool, options.get("tool_call_id"))
+    if stored := log.stored_result(call):
+        return stored
+
+    with log.running(call):
+        _wait(log, log.report_start(call))
+        output = _run(tool, *args, **options)
+        _wait(log, log.report_output(call, output))
+    return output
+
+
+def _wait(log: CallLog, report: Future) -> None:
+    """If async code calls `invoke`, it blocks the loop that sends the report, so waiting would deadlock."""
+    if not log.is_on_loop():
+        report.result()
+
+
+BaseTool.arun = _reported_arun
+BaseTool.run = _reported_run
+
+# langchain-core 1.9 prints a result with str() if json.dumps can't encode it, which hides a status such as "declined".
+base._stringify = json_text

@@ -1,0 +1,430 @@
+# Copyright The Delegation Operator Authors.
+# SPDX-License-Identifier: Apache-2.0
+
+"""Checks the LangGraph adapter with graphs other than the example's, in one process and without the operator."""
+
+import asyncio
+import dataclasses
+import datetime
+import decimal
+import json
+import unittest
+import uuid
+
+import httpx
+import pydantic
+from a2a.server.context import ServerCallContext
+from a2a.server.request_handlers import DefaultRequestHandler
+from a2a.server.tasks import InMemoryTaskStore
+from a2a.types import AgentCard, ListTasksRequest, Message, Part, Role, SendMessageRequest, TaskState
+from google.protobuf.json_format import MessageToDict
+from langchain.agents import create_agent
+from langchain.agents.middleware import HumanInTheLoopMiddleware, ModelCallLimitMiddleware, ToolCallLimitMiddleware
+from langchain.agents.structured_output import ProviderStrategy, ToolStrategy
+from langchain_core.messages import AIMessage
+from langchain_core.tools import tool
+from langchain_openai import ChatOpenAI
+from langgraph.checkpoint.memory import InMemorySaver
+from langgraph.graph import START, MessagesState, StateGraph
+from langgraph.prebuilt import ToolNode, tools_condition
+from langgraph.types import interrupt
+
+from resume import Resumable, safe_to_repeat, tool_reports
+from resume_langgraph import GraphExecutor
+
+
+class Receipt(pydantic.BaseModel):
+    """What became of a payment."""
+
+    state: str
+
+
+@dataclasses.dataclass
+class Record:
+    state: str
+
+
+def says(text, finish_reason="stop", **fields):
+    return {"finish_reason": finish_reason, "message": {"role": "assistant", "content": text, **fields}}
+
+
+def calls(*names, arguments="{}"):
+    functions = [{"name": name, "arguments": arguments} for name in names]
+    tool_calls = [{"id": uuid.uuid4().hex, "type": "function", "function": function} for function in functions]
+    return says(None, "tool_calls", tool_calls=tool_calls)
+
+
+def chain(*nodes):
+    return StateGraph(MessagesState).add_sequence(nodes).add_edge(START, nodes[0][0])
+
+
+class AdapterTest(unittest.IsolatedAsyncioTestCase):
+    def setUp(self):
+        self.payments = 0
+        self.result = {"state": "paid"}
+        self.requests = []
+
+        @tool
+        def pay():
+            """Pays."""
+            self.payments += 1
+            return self.result
+
+        self.pay = pay
+
+    def model(self, *choices):
+        """Returns OpenAI's client with an API that responds with each choice in turn."""
+        remaining = list(choices)
+
+        def respond(request):
+            self.requests.append(json.loads(request.content))
+            return httpx.Response(200, json={"id": uuid.uuid4().hex, "model": "m", "choices": [remaining.pop(0)]})
+
+        transport = httpx.MockTransport(respond)
+        clients = {
+            "http_client": httpx.Client(transport=transport),
+            "http_async_client": httpx.AsyncClient(transport=transport),
+        }
+        return ChatOpenAI(model="m", api_key="none", base_url="http://127.0.0.1/v1", max_retries=0, **clients)
+
+    def supervisor(self, sub_agent, **options):
+        @tool
+        def delegate():
+            """Asks the sub-agent."""
+            return sub_agent.invoke({"messages": [("user", "Pay")]})["messages"][-1].text
+
+        return create_agent(self.model(calls("delegate"), says("Done.")), [safe_to_repeat(delegate)], **options)
+
+    async def start(self, graph, *parts):
+        self.graph = graph.compile() if isinstance(graph, StateGraph) else graph
+        self.graph.checkpointer = InMemorySaver()
+        self.tasks = InMemoryTaskStore()
+        self.restart()
+        await self.send(*(parts or [Part(text="Pay")]))
+
+    def restart(self):
+        self.handler = DefaultRequestHandler(Resumable(GraphExecutor(self.graph), self.tasks), self.tasks, AgentCard())
+
+    async def send(self, *parts, **ids):
+        message = Message(message_id=uuid.uuid4().hex, role=Role.ROLE_USER, parts=parts, **ids)
+        sending = self.handler.on_message_send(SendMessageRequest(message=message), ServerCallContext())
+        self.task = await asyncio.wait_for(sending, 60)
+
+    async def reply(self, text):
+        await self.send(Part(text=text), task_id=self.task.id, context_id=self.task.context_id)
+
+    async def resume(self, value):
+        data = {"resume": {self.form()["id"]: value}}
+        await self.send(Part(data={"struct_value": data}), task_id=self.task.id, context_id=self.task.context_id)
+
+    async def continue_after_crash(self):
+        """Treats the exception that has failed the task as a crash."""
+        self.task.status.state = TaskState.TASK_STATE_WORKING
+        await self.tasks.save(self.task, ServerCallContext())
+        self.restart()
+        await self.reply("Pay")
+
+    def form(self):
+        self.assert_ends("INPUT_REQUIRED")
+        return MessageToDict(self.task.artifacts[-1].parts[0].data)
+
+    def reports(self):
+        return [f"{kind.removeprefix('tool_')} {report['name']}" for kind, report in tool_reports(self.task)]
+
+    def last_result(self):
+        return [report for kind, report in tool_reports(self.task) if kind == "tool_result"][-1]
+
+    def assert_ends(self, state, text=""):
+        message = " ".join(part.text for part in self.task.status.message.parts)
+        self.assertEqual(TaskState.Name(self.task.status.state), f"TASK_STATE_{state}", message)
+        self.assertIn(text, message)
+
+    def assert_answer(self, text):
+        self.assert_ends("COMPLETED")
+        self.assertEqual([(a.name, a.parts[0].text) for a in self.task.artifacts], [("result", text)])
+
+
+class CallTest(AdapterTest):
+    async def test_a_sub_agents_call_is_stored_before_it_runs(self):
+        loop = asyncio.get_running_loop()
+        stored = []
+
+        @tool
+        def look():
+            """Reads the task."""
+            listing = self.tasks.list(ListTasksRequest(), ServerCallContext())
+            task = asyncio.run_coroutine_threadsafe(listing, loop).result().tasks[0]
+            stored.extend(report["name"] for _, report in tool_reports(task))
+
+        await self.start(self.supervisor(create_agent(self.model(calls("look"), says("Ok.")), [look])))
+
+        self.assertEqual(stored, ["delegate", "look"])
+        self.assertEqual(self.reports(), ["call delegate", "call look", "result look", "result delegate"])
+
+    async def test_a_subgraph_reports_each_call_once_and_only_for_its_task(self):
+        agent = create_agent(self.model(calls("pay"), says("Paid."), says("Hello.")), [self.pay])
+
+        await self.start(chain(("agent", agent)))
+        self.assertEqual(self.reports(), ["call pay", "result pay"])
+
+        await self.send(Part(text="Hello"), context_id=self.task.context_id)
+        self.assertEqual(self.reports(), [])
+
+    async def test_a_tool_that_blocks_the_loop_is_reported(self):
+        async def settle(_state):
+            self.pay.invoke({})
+
+        await self.start(chain(("settle", settle)))
+
+        self.assert_answer("")
+        self.assertEqual(self.reports(), ["call pay", "result pay"])
+
+    async def test_an_invented_tool_is_a_failed_call(self):
+        await self.start(create_agent(self.model(calls("wire"), says("Paid.")), [self.pay]))
+
+        self.assertEqual(self.reports(), ["call wire", "result wire"])
+        self.assertEqual(self.last_result()["status"], "error")
+
+    async def test_an_exception_that_the_graph_handles_is_a_failed_call(self):
+        @tool
+        def wire(amount: int):
+            """Takes an argument that the model omits."""
+
+        await self.start(create_agent(self.model(calls("wire"), says("Paid.")), [wire]))
+
+        self.assertEqual(self.reports(), ["call wire", "result wire"])
+        self.assertEqual(self.last_result()["status"], "error")
+
+    async def test_any_result_is_json(self):
+        results = {
+            '{"on":"2026-09-30"}': {"on": datetime.date(2026, 9, 30)},
+            '{"amount":"120.50"}': {"amount": decimal.Decimal("120.50")},
+            '{"id":"00000000-0000-0000-0000-000000000001"}': {"id": uuid.UUID(int=1)},
+            '{"rate":"NaN"}': {"rate": float("nan")},
+            '{"state":"declined"}': Receipt(state="declined"),
+            '{"state":"paid"}': Record("paid"),
+            '["a","b"]': ["a", "b"],
+        }
+        for want, self.result in results.items():
+            with self.subTest(want):
+                await self.start(create_agent(self.model(calls("pay"), says("Paid.")), [self.pay]))
+
+                self.assertEqual(self.last_result()["response"], want)
+
+    async def test_a_question_doesnt_repeat_a_parallel_call_of_the_same_node(self):
+        @tool
+        def confirm():
+            """Asks."""
+            return interrupt("Sure?")
+
+        model = self.model(calls("pay", "confirm"), says("Paid."))
+        graph = chain(("model", lambda state: {"messages": [model.invoke(state["messages"])]}))
+        graph.add_node("tools", ToolNode([self.pay, confirm])).add_edge("tools", "model")
+        await self.start(graph.add_conditional_edges("model", tools_condition))
+
+        await self.resume(True)
+
+        self.assert_answer("Paid.")
+        self.assertEqual(self.payments, 1)
+        self.assertEqual(sorted(self.reports()), ["call confirm", "call pay", "result confirm", "result pay"])
+
+    async def test_a_sub_agent_without_checkpoints_doesnt_start_over_after_a_crash(self):
+        clerk = create_agent(self.model(calls("pay")), [self.pay], checkpointer=False)
+        with self.assertLogs("resume"):
+            await self.start(self.supervisor(clerk))
+
+        with self.assertLogs("resume"):
+            await self.continue_after_crash()
+
+        self.assert_ends("FAILED", "a call of pay, which isn't marked as safe to repeat")
+        self.assertEqual(self.payments, 1)
+
+    async def test_a_plain_node_doesnt_carry_out_a_call_again_after_a_crash(self):
+        def dispatch(_state):
+            self.payments += 1
+            raise ConnectionError
+
+        model = self.model(calls("pay"))
+        with self.assertLogs("resume"):
+            await self.start(chain(("model", lambda _state: {"messages": [model.invoke("Pay")]}), ("act", dispatch)))
+
+        with self.assertLogs("resume"):
+            await self.continue_after_crash()
+
+        self.assert_ends("FAILED", "a call of pay, which isn't marked as safe to repeat")
+        self.assertEqual(self.payments, 1)
+
+
+class EndingTest(AdapterTest):
+    async def test_a_task_fails_unless_the_model_stops_normally(self):
+        turns = {
+            "token limit": says("Half", "length"),
+            "content_filter": says("Half", "content_filter"),
+            "refusal": says(None, refusal="I can't."),
+            "unheard_of": says("Half", "unheard_of"),
+            "malformed": calls("pay", arguments="{broken"),
+        }
+        for cause, turn in turns.items():
+            with self.subTest(cause):
+                await self.start(create_agent(self.model(turn), [self.pay]))
+
+                self.assert_ends("FAILED", cause)
+
+    async def test_a_providers_own_reason_counts(self):
+        endings = [
+            ({"stop_reason": "end_turn"}, "COMPLETED"),
+            ({"finish_reason": "STOP"}, "COMPLETED"),
+            ({"stop_reason": "max_tokens"}, "FAILED"),
+            ({"finish_reason": "SAFETY"}, "FAILED"),
+            ({"stopReason": "guardrail_intervened"}, "FAILED"),
+            ({"done_reason": "length"}, "FAILED"),
+        ]
+        for metadata, state in endings:
+            with self.subTest(metadata):
+                update = {"messages": [AIMessage("Text", response_metadata=metadata)]}
+
+                await self.start(chain(("model", lambda _state, update=update: update)))
+
+                self.assert_ends(state)
+
+    async def test_a_task_fails_if_a_sub_agent_stops_early(self):
+        await self.start(self.supervisor(create_agent(self.model(says("Half", "length")))))
+
+        self.assert_ends("FAILED", "token limit")
+
+    async def test_a_task_fails_at_the_recursion_limit(self):
+        agent = create_agent(self.model(calls("pay"), calls("pay")), [self.pay])
+
+        await self.start(agent.with_config(recursion_limit=2))
+
+        self.assert_ends("FAILED", "recursion limit")
+
+    async def test_a_task_fails_if_middleware_gives_up(self):
+        limits = [ModelCallLimitMiddleware(run_limit=1), ToolCallLimitMiddleware(run_limit=1, exit_behavior="end")]
+        for limit in limits:
+            with self.subTest(limit.name):
+                await self.start(create_agent(self.model(calls("pay"), calls("pay")), [self.pay], middleware=[limit]))
+
+                self.assert_ends("FAILED", "gave up")
+
+    async def test_an_open_call_fails_the_task_and_is_closed_for_a_follow_up(self):
+        model = self.model(calls("pay"), says("Hello."))
+        await self.start(chain(("model", lambda state: {"messages": [model.invoke(state["messages"])]})))
+        self.assert_ends("FAILED", "hasn't run")
+
+        await self.send(Part(text="Hello"), context_id=self.task.context_id)
+
+        self.assert_answer("Hello.")
+        self.assertIn("tool", [message["role"] for message in self.requests[-1]["messages"]])
+
+    async def test_a_structured_answer_is_the_result_and_no_call(self):
+        strategies = {
+            ToolStrategy: lambda value: calls("Receipt", arguments=value),
+            ProviderStrategy: says,
+        }
+        for strategy, turn in strategies.items():
+            with self.subTest(strategy.__name__):
+                model = self.model(turn('{"state": "paid"}'), turn('{"state": "open"}'))
+
+                await self.start(create_agent(model, response_format=strategy(Receipt)))
+                self.assert_answer('{"state":"paid"}')
+                self.assertEqual(self.reports(), [])
+
+                await self.send(Part(text="And the next?"), context_id=self.task.context_id)
+                self.assert_answer('{"state":"open"}')
+
+    async def test_a_follow_up_doesnt_inherit_a_structured_answer(self):
+        class State(MessagesState):
+            structured_response: dict
+
+        updates = [{"structured_response": {"state": "paid"}}, {"messages": [("ai", "Hello.")]}]
+        await self.start(StateGraph(State).add_node("model", lambda _state: updates.pop(0)).add_edge(START, "model"))
+
+        await self.send(Part(text="Hello"), context_id=self.task.context_id)
+
+        self.assert_answer("Hello.")
+
+
+class QuestionTest(AdapterTest):
+    async def test_words_dont_resume_a_bare_interrupt(self):
+        await self.start(chain(("ask", lambda _state: {"messages": [("ai", repr(interrupt("Pay?")))]})))
+
+        await self.reply("no")
+        self.assertEqual(self.form()["value"], "Pay?")
+
+        await self.resume(17)
+        self.assert_answer("17")
+
+    async def test_parallel_interrupts_are_asked_in_turn(self):
+        answers = {}
+        graph = StateGraph(MessagesState)
+        for name in "ab":
+            graph.add_node(name, lambda _state, name=name: answers.update({name: interrupt(name)}))
+            graph.add_edge(START, name)
+        await self.start(graph)
+
+        await self.resume(self.form()["value"].upper())
+        await self.resume(self.form()["value"].upper())
+
+        self.assert_ends("COMPLETED")
+        self.assertEqual(answers, {"a": "A", "b": "B"})
+
+    async def test_a_value_that_doesnt_fit_the_schema_is_asked_for_again(self):
+        def ask(_state):
+            return {"messages": [("ai", interrupt("Which?", response_schema=Receipt).state)]}
+
+        await self.start(chain(("ask", ask)))
+
+        await self.resume(True)
+        self.assertEqual(self.form()["response_schema"]["required"], ["state"])
+
+        await self.resume({"state": "paid"})
+        self.assert_answer("paid")
+
+    async def test_each_call_has_its_own_approval_in_the_mode_per_call(self):
+        approvals = HumanInTheLoopMiddleware({"pay": True}, interrupt_mode="per_call")
+        await self.start(
+            create_agent(self.model(calls("pay", "pay"), says("One.")), [self.pay], middleware=[approvals])
+        )
+        self.assertEqual(self.reports(), [])
+
+        await self.reply("reject")
+        self.assert_ends("INPUT_REQUIRED", "Approve pay {}?")
+        await self.reply("approve")
+
+        self.assert_answer("One.")
+        self.assertEqual(self.payments, 1)
+        self.assertEqual(self.reports(), ["call pay", "result pay"])
+
+    async def test_an_approval_replaces_the_form_of_an_earlier_question(self):
+        approvals = HumanInTheLoopMiddleware({"pay": True})
+        agent = create_agent(self.model(calls("pay")), [self.pay], middleware=[approvals])
+        await self.start(chain(("ask", lambda _state: {"messages": [interrupt("Whom?")]}), ("agent", agent)))
+
+        await self.resume("Acme")
+
+        self.assert_ends("INPUT_REQUIRED", "Approve pay")
+        self.assertNotIn("Interrupt", [artifact.name for artifact in self.task.artifacts])
+
+    async def test_a_graph_with_a_breakpoint_is_refused(self):
+        with self.assertRaisesRegex(ValueError, "breakpoint"):
+            GraphExecutor(create_agent(self.model(), [self.pay], interrupt_before=["tools"]))
+
+
+class PartTest(AdapterTest):
+    async def test_the_model_gets_a_pdf_as_a_file_and_data_as_text(self):
+        pdf = Part(raw=b"%PDF\xff", media_type="application/pdf", filename="invoice.pdf")
+
+        await self.start(create_agent(self.model(says("Fine."))), Part(data={"struct_value": {"to": "Zoë"}}), pdf)
+
+        text, file = self.requests[0]["messages"][0]["content"]
+        self.assertIn('"to": "Zoë"', text["text"])
+        self.assertEqual(file["file"], {"filename": "invoice.pdf", "file_data": "data:application/pdf;base64,JVBERv8="})
+
+    async def test_another_binary_file_fails_the_task(self):
+        await self.start(create_agent(self.model()), Part(raw=b"PK\xff", media_type="application/zip"))
+
+        self.assert_ends("FAILED", "can't read one of the files")
+
+
+unittest.main()

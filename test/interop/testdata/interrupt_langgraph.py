@@ -1,0 +1,30 @@
+# Copyright The Delegation Operator Authors.
+# SPDX-License-Identifier: Apache-2.0
+
+"""Runs the LangGraph program in AGENT with a graph that refunds the desk if a bare interrupt returns a true value."""
+
+import os
+import runpy
+import sys
+
+from langchain import agents
+from langchain_core.tools import tool
+from langgraph.graph import START, MessagesState, StateGraph
+from langgraph.types import interrupt
+
+
+def create_graph(_model, *, tools, checkpointer, **_options):
+    ship, refund = map(tool, tools)
+
+    async def settle(_state):
+        if interrupt({"question": "Release this refund?", "order": "desk"}):
+            await ship.ainvoke({"order": "lamp"})
+            await refund.ainvoke({"order": "desk"})
+        return {"messages": [("ai", "Settled.")]}
+
+    return StateGraph(MessagesState).add_node(settle).add_edge(START, "settle").compile(checkpointer)
+
+
+agents.create_agent = create_graph
+sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
+runpy.run_path(os.environ["AGENT"], run_name="__main__")
