@@ -26,7 +26,7 @@ from starlette.applications import Starlette
 sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
 
 from resume import REPORTED_WORK, Resumable, resume_tasks, safe_to_repeat
-from resume_langgraph import GraphExecutor, reports_all_work
+from resume_langgraph import ATTACHMENTS, GraphExecutor, reports_all_work
 
 HOST = os.environ.get("HOST", "127.0.0.1")
 PORT = int(os.environ.get("PORT", "8000"))
@@ -78,7 +78,7 @@ card = AgentCard(
     version="1.0.0",
     supported_interfaces=[AgentInterface(url=f"{PUBLIC_URL}/a2a", protocol_binding="JSONRPC", protocol_version="1.0")],
     capabilities=AgentCapabilities(),
-    default_input_modes=["text/plain"],
+    default_input_modes=["text/*", "application/json", *ATTACHMENTS],
     default_output_modes=["text/plain"],
     skills=[AgentSkill(id="orders", name="Orders", description=DESCRIPTION, tags=["shop"])],
 )

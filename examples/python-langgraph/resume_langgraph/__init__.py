@@ -8,5 +8,6 @@ The graph keeps its conversation in `messages`. An A2A context is one thread.
 
 from .declaration import reports_all_work
 from .executor import GraphExecutor
+from .parts import ATTACHMENTS
 
-__all__ = ["GraphExecutor", "reports_all_work"]
+__all__ = ["ATTACHMENTS", "GraphExecutor", "reports_all_work"]

@@ -9,11 +9,13 @@ LangChain's callbacks aren't enough: they get neither the tool with its mark, no
 
 import asyncio
 import functools
+from collections.abc import Iterator
 from concurrent.futures import Future
 from contextvars import ContextVar
 from typing import Any
 
 from langchain_core.tools import BaseTool, base
+from langgraph.pregel._loop import PregelLoop
 
 from .calls import CallLog
 from .parts import json_text
@@ -65,8 +67,21 @@ def _wait(log: CallLog, report: Future) -> None:
         report.result()
 
 
+class _NoCheckpoint:
+    """A future that is already done, in any thread or loop."""
+
+    def result(self) -> None:
+        pass
+
+    def __await__(self) -> Iterator[None]:
+        return iter(())
+
+
 BaseTool.arun = _reported_arun
 BaseTool.run = _reported_run
 
 # langchain-core 1.9 prints a result with str() if json.dumps can't encode it, which hides a status such as "declined".
 base._stringify = json_text
+
+# With durability="sync", LangGraph 1.3 raises an AttributeError in a sub-agent that has checkpointer=False.
+PregelLoop._put_checkpoint_fut = _NoCheckpoint()

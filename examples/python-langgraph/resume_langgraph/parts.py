@@ -4,6 +4,7 @@
 """Converts between the parts of an A2A message and what a model reads."""
 
 import base64
+import json
 
 from a2a.types import Message, Part
 from google.protobuf.json_format import MessageToJson
@@ -25,6 +26,16 @@ ATTACHMENTS = {
 def json_text(value: object) -> str:
     """Returns any value as JSON, including a date, a Decimal, a UUID, a Pydantic model, a dataclass and NaN."""
     return to_json(value, inf_nan_mode="strings", bytes_mode="base64", fallback=str).decode()
+
+
+def part_data(part: Part) -> object:
+    """Returns the value of a data part. Protobuf stores every number as a float, so 17 would otherwise be 17.0."""
+
+    def parse_number(text: str) -> int | float:
+        number = float(text)
+        return int(number) if number.is_integer() else number
+
+    return json.loads(MessageToJson(part.data), parse_float=parse_number)
 
 
 def human_message(message: Message) -> HumanMessage:
@@ -56,7 +67,7 @@ def _attachment(part: Part) -> dict:
 
 def _part_text(part: Part) -> str:
     if part.HasField("data"):
-        return MessageToJson(part.data, ensure_ascii=False)
+        return json_text(part_data(part))
 
     try:
         text = part.text or part.url or part.raw.decode()

@@ -7,10 +7,9 @@ import json
 
 from a2a.server.tasks import TaskUpdater
 from a2a.types import Message, Part, Task
-from google.protobuf.json_format import MessageToDict
 from langgraph.types import Command, Interrupt
 
-from .parts import json_text, message_text
+from .parts import json_text, message_text, part_data
 
 # A2A can't remove an artifact, so a question and the answer share this id, and each replaces the one before it.
 ARTIFACT_ID = "result"
@@ -39,7 +38,7 @@ def resume_command(task: Task, reply: Message, interrupts: tuple[Interrupt, ...]
     if interrupt is None:
         return None
 
-    match [MessageToDict(part.data) for part in reply.parts if part.HasField("data")]:
+    match [part_data(part) for part in reply.parts if part.HasField("data")]:
         case [{"resume": dict(values)}] if interrupt.id in values:
             return Command(resume={interrupt.id: values[interrupt.id]})
 

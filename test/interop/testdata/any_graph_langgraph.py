@@ -8,6 +8,7 @@ import dataclasses
 import datetime
 import decimal
 import json
+import logging
 import unittest
 import uuid
 
@@ -239,6 +240,14 @@ class CallTest(AdapterTest):
         self.assert_ends("FAILED", "a call of pay, which isn't marked as safe to repeat")
         self.assertEqual(self.payments, 1)
 
+    async def test_a_subgraph_may_have_no_checkpoints(self):
+        agent = create_agent(self.model(calls("pay"), says("Paid.")), [self.pay], checkpointer=False)
+
+        await self.start(chain(("agent", agent)))
+
+        self.assert_answer("Paid.")
+        self.assertEqual(self.reports(), ["call pay", "result pay"])
+
     async def test_a_plain_node_doesnt_carry_out_a_call_again_after_a_crash(self):
         def dispatch(_state):
             self.payments += 1
@@ -418,7 +427,7 @@ class PartTest(AdapterTest):
         await self.start(create_agent(self.model(says("Fine."))), Part(data={"struct_value": {"to": "Zoë"}}), pdf)
 
         text, file = self.requests[0]["messages"][0]["content"]
-        self.assertIn('"to": "Zoë"', text["text"])
+        self.assertEqual(text["text"], '{"to":"Zoë"}')
         self.assertEqual(file["file"], {"filename": "invoice.pdf", "file_data": "data:application/pdf;base64,JVBERv8="})
 
     async def test_another_binary_file_fails_the_task(self):
@@ -427,4 +436,5 @@ class PartTest(AdapterTest):
         self.assert_ends("FAILED", "can't read one of the files")
 
 
+logging.getLogger("a2a").setLevel(logging.ERROR)  # it warns of the empty card in each test
 unittest.main()
