@@ -26,6 +26,9 @@ from .checkpoints import messages_in
 from .errors import TaskError
 from .parts import json_text
 
+# For a task that an earlier version of the adapter has begun.
+_REPORT_DEFAULTS = {"id": "", "path": "", "safe_to_repeat": False}
+
 
 class Call(TypedDict):
     """The report of a call. The operator reads the id and the name."""
@@ -54,7 +57,7 @@ class CallLog:
         self._calls: dict[str, Call] = {}
         self._results: dict[str, dict] = {}
         for kind, report in tool_reports(task):
-            self._record(kind, report)
+            self._record(kind, {**_REPORT_DEFAULTS, **report})
 
         self._crashed: set[str] = set()  # open calls whose next run is a repetition
         self._raised: set[str] = set()  # open calls that have raised an exception

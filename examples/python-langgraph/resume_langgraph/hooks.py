@@ -1,7 +1,7 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Routes each run of a LangChain tool through the current task's CallLog. Importing this module installs the hooks.
+"""Has all patches of LangChain and LangGraph, which importing it installs. They route each tool through a CallLog.
 
 A sub-agent inside a tool can't be found from its caller's graph, so the hooks are on the class that all tools share.
 LangChain's callbacks aren't enough: they get neither the tool with its mark, nor its result before that becomes a text.

@@ -25,7 +25,7 @@ from langchain.agents.structured_output import ProviderStrategy, ToolStrategy
 from langchain_core.messages import AIMessage
 from langchain_core.tools import tool
 from langchain_openai import ChatOpenAI
-from langgraph.checkpoint.memory import InMemorySaver
+from langgraph.checkpoint.sqlite.aio import AsyncSqliteSaver
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode, tools_condition
 from langgraph.types import interrupt
@@ -98,7 +98,7 @@ class AdapterTest(unittest.IsolatedAsyncioTestCase):
 
     async def start(self, graph, *parts):
         self.graph = graph.compile() if isinstance(graph, StateGraph) else graph
-        self.graph.checkpointer = InMemorySaver()
+        self.graph.checkpointer = await self.enterAsyncContext(AsyncSqliteSaver.from_conn_string(":memory:"))
         self.tasks = InMemoryTaskStore()
         self.restart()
         await self.send(*(parts or [Part(text="Pay")]))
@@ -404,6 +404,25 @@ class QuestionTest(AdapterTest):
         self.assert_answer("One.")
         self.assertEqual(self.payments, 1)
         self.assertEqual(self.reports(), ["call pay", "result pay"])
+
+    async def test_a_sub_agent_asks_from_a_tool_that_isnt_async(self):
+        approvals = HumanInTheLoopMiddleware({"pay": True})
+        clerk = create_agent(self.model(calls("pay"), says("Paid.")), [self.pay], middleware=[approvals])
+        await self.start(self.supervisor(clerk))
+        self.assert_ends("INPUT_REQUIRED", "Approve pay {}?")
+
+        await self.reply("approve")
+
+        self.assert_answer("Done.")
+        self.assertEqual(self.reports(), ["call delegate", "call pay", "result pay", "result delegate"])
+
+    async def test_two_interrupts_of_one_node_get_their_own_replies(self):
+        await self.start(chain(("ask", lambda _state: {"messages": [("ai", interrupt("A?") + interrupt("B?"))]})))
+
+        await self.resume("a")
+        await self.resume("b")
+
+        self.assert_answer("ab")
 
     async def test_an_approval_replaces_the_form_of_an_earlier_question(self):
         approvals = HumanInTheLoopMiddleware({"pay": True})
