@@ -4,10 +4,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -15,6 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
+
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // config is the configuration file that the Helm chart renders from its values.
@@ -50,7 +52,7 @@ type subscription struct {
 
 // readConfig loads the configuration, and validates what the chart's schema can't. Errors name the Helm value to fix.
 func readConfig(path, secretDir string) (*config, error) {
-	text, err := os.ReadFile(path)
+	text, err := textutil.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("--config: %w", err)
 	}
@@ -128,6 +130,12 @@ func (c *config) validateSubscription(s subscription) error {
 	}
 
 	return nil
+}
+
+// awaitService blocks while the recipient's service is paused, or until ctx is canceled.
+func (c *config) awaitService(ctx context.Context, recipient string) error {
+	name, _, _ := strings.Cut(recipient, ":")
+	return c.senders[name].pause.wait(ctx)
 }
 
 // send makes one attempt to notify a recipient.

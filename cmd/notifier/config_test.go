@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
 )
 
 func TestSendUsesTheCustomTemplate(t *testing.T) {
@@ -43,6 +46,31 @@ templates: {webhook.w: {webhook: {w: {method: PUT, body: '{"name": "custom", "id
 
 	webhook.require(t, "custom/1", "custom/2")
 	tokens.require(t, "old", "new")
+}
+
+func TestFilesAreReadAsWindowsSavesThem(t *testing.T) {
+	encodings := map[string]encoding.Encoding{
+		"UTF-8 with a byte order mark": unicode.UTF8BOM,
+		"UTF-16":                       unicode.UTF16(unicode.LittleEndian, unicode.UseBOM),
+	}
+	for name, fileEncoding := range encodings {
+		t.Run(name, func(t *testing.T) {
+			save := func(text string) string {
+				encoded, err := fileEncoding.NewEncoder().String(text + "\r\n")
+				must(t, err)
+				return writeFile(t, encoded)
+			}
+			var tokens inbox
+			url := serve(t, func(_ http.ResponseWriter, r *http.Request) { tokens.add(r.Header.Get("Token")) })
+			configFile := save("services: {webhook.w: {url: '" + url + "', headers: [{name: Token, value: $file}]}}")
+			c, err := readConfig(configFile, filepath.Dir(save("s3cret")))
+			must(t, err)
+
+			must(t, c.send("w", map[string]any{"id": "1"}))
+
+			tokens.require(t, "s3cret")
+		})
+	}
 }
 
 func TestBadConfigurationNamesTheField(t *testing.T) {

@@ -41,11 +41,12 @@ type notifier struct {
 	queues *queues
 	ready  atomic.Bool
 
-	// sent holds the recipients and IDs of recent notifications, because a job and its reply report the same event.
+	// sent holds the deliveryKeys of recent notifications, because a job and its reply report the same event.
 	sent *lru.Cache
 	// semaphores limits each recipient to one send at a time. A channel serves its waiters in order, so namespaces are
 	// served round-robin.
 	semaphores map[string]chan struct{}
+	attempts   attempts
 }
 
 // notification is one event for one recipient.
@@ -56,6 +57,10 @@ type notification struct {
 	delegation *summary
 	// sent prevents a second send if only recording the notification failed. Only the queue's worker accesses it.
 	sent bool
+}
+
+func (m *notification) deliveryKey() deliveryKey {
+	return deliveryKey{recipient: m.recipient, id: m.id(m.delegation)}
 }
 
 func newNotifier(ctx context.Context, cluster *rest.Config, c *config) (*notifier, error) {
@@ -113,7 +118,7 @@ func (n *notifier) run(ctx context.Context) error {
 
 // deliver sends a notification before recording it, so that a crash repeats it instead of losing it.
 func (n *notifier) deliver(ctx context.Context, m *notification, log *slog.Logger) error {
-	key := [2]string{m.recipient, m.id(m.delegation)}
+	key := m.deliveryKey()
 	_, duplicate := n.sent.Get(key)
 
 	if !m.sent && !duplicate {
@@ -149,10 +154,14 @@ func (n *notifier) send(ctx context.Context, m *notification) error {
 	select {
 	case semaphore <- struct{}{}:
 		defer func() { <-semaphore }()
-		return n.config.send(m.recipient, variables)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
+	if err := n.config.awaitService(ctx, m.recipient); err != nil {
+		return err
+	}
+	return n.attempts.run(m.deliveryKey(), func() error { return n.config.send(m.recipient, variables) })
 }
 
 func (n *notifier) getDelegation(ctx context.Context, namespace, name string) (*v1alpha1.Delegation, error) {

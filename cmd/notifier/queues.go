@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -106,12 +107,21 @@ func (qs *queues) process(ctx context.Context, q *queue, m *notification) {
 	}
 	if err != nil {
 		log.Error("notification failed and will be retried", "error", err)
-		q.AddRateLimited(m)
+		q.retry(m, err)
 		return
 	}
 
 	q.Forget(m)
 	q.pending.Add(-1)
+}
+
+// retry enqueues a notification again after a failed attempt.
+func (q *queue) retry(m *notification, cause error) {
+	if _, ok := errors.AsType[*retryAfterError](cause); ok {
+		q.AddAfter(m, minBackoff) // the service's pause replaces the backoff
+		return
+	}
+	q.AddRateLimited(m)
 }
 
 func (m *notification) log() *slog.Logger {

@@ -10,20 +10,18 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/argoproj/notifications-engine/pkg/api"
 	"github.com/argoproj/notifications-engine/pkg/services"
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
-)
 
-const sendTimeout = time.Minute
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
+)
 
 //go:embed defaults.yaml
 var defaultsYAML []byte
@@ -43,6 +41,7 @@ type sender struct {
 
 	name      string
 	secretDir string
+	pause     pause
 }
 
 // newSender returns a sender with the default options and template for a service type.
@@ -85,13 +84,14 @@ func (s *sender) validate() error {
 		return errors.New("this type counts a refused notification as sent; use the webhook type")
 	}
 
-	_, err := s.newEngine()
+	_, err := s.newEngine("")
 	return err
 }
 
-// send makes one attempt to notify an address. The request's URL and body are redacted from the error.
+// send makes one attempt to notify an address, and pauses the service if the response asks for that.
 func (s *sender) send(address string, variables map[string]any) error {
-	engine, err := s.newEngine()
+	id, _ := variables["id"].(string)
+	engine, err := s.newEngine(id)
 	if err != nil {
 		return err
 	}
@@ -99,25 +99,25 @@ func (s *sender) send(address string, variables map[string]any) error {
 	filter := emptyFilter{service: engine.GetNotificationServices()[s.name], template: s.Template}
 	engine.AddNotificationService(s.name, filter)
 
-	// The engine has no timeout and takes no context, so a call that hangs keeps running until its connection closes.
-	done := make(chan error, 1)
-	go func() {
-		done <- engine.Send(variables, []string{s.name}, services.Destination{Service: s.name, Recipient: address})
-	}()
-
-	select {
-	case err := <-done:
-		if err == nil || errors.Is(err, errEmpty) {
-			return err
-		}
-		return errors.New(requestPattern.ReplaceAllString(err.Error(), ""))
-	case <-time.After(sendTimeout):
-		return fmt.Errorf("no response within %s", sendTimeout)
+	err = engine.Send(variables, []string{s.name}, services.Destination{Service: s.name, Recipient: address})
+	if err == nil {
+		return nil
 	}
+
+	if refusal, ok := errors.AsType[*retryAfterError](err); ok {
+		s.pause.extend(refusal.delay)
+	}
+	return redactedError{err}
 }
 
-// newEngine reads the Secret on every call, so that rotating a token needs no restart.
-func (s *sender) newEngine() (api.API, error) {
+// redactedError omits the request's URL and body, which can contain a password or an agent's text.
+type redactedError struct{ cause error }
+
+func (e redactedError) Error() string { return requestPattern.ReplaceAllString(e.cause.Error(), "") }
+func (e redactedError) Unwrap() error { return e.cause }
+
+// newEngine returns an engine for one notification. It reads the Secret, so that rotating a token needs no restart.
+func (s *sender) newEngine(notificationID string) (api.API, error) {
 	options, err := json.Marshal(s.Options)
 	if err != nil {
 		return nil, err
@@ -135,11 +135,35 @@ func (s *sender) newEngine() (api.API, error) {
 	}
 
 	parsed.Templates[s.name] = s.Template
-	if s.Type == "webhook" {
-		parsed.Services[s.name] = func() (services.NotificationService, error) { return newWebhook(options, secret.Data) }
+	if service := newOwnService(s.Type, notificationID); service != nil {
+		parsed.Services[s.name] = func() (services.NotificationService, error) {
+			return service, yaml.Unmarshal(expandSecrets(options, secret), service)
+		}
 	}
 
 	return api.NewAPI(*parsed, func(variables map[string]any, _ services.Destination) map[string]any { return variables })
+}
+
+// newOwnService returns the notifier's replacement for a service of the engine, without options, or nil if it has none.
+func newOwnService(serviceType, notificationID string) services.NotificationService {
+	switch serviceType {
+	case "webhook":
+		return &webhook{}
+	case "slack":
+		return &slackService{}
+	case "pagerdutyv2":
+		return &pagerDuty{notificationID: notificationID}
+	default:
+		return nil
+	}
+}
+
+// expandSecrets replaces each $key in JSON options with its value from the Secret.
+func expandSecrets(options []byte, secret *corev1.Secret) []byte {
+	return secretKeyPattern.ReplaceAllFunc(options, func(reference []byte) []byte {
+		quoted, _ := json.Marshal(string(secret.Data[string(reference[1:])])) // every string can be encoded
+		return quoted[1 : len(quoted)-1]
+	})
 }
 
 // readSecret reads the keys that the options refer to from the mounted Secret.
@@ -148,7 +172,7 @@ func (s *sender) readSecret(options string) (*corev1.Secret, error) {
 
 	for _, reference := range secretKeyPattern.FindAllString(options, -1) {
 		key := strings.TrimPrefix(reference, "$")
-		value, err := os.ReadFile(filepath.Join(s.secretDir, key))
+		value, err := textutil.ReadFile(filepath.Join(s.secretDir, key))
 		if err != nil {
 			return nil, fmt.Errorf("add the key %s to the Secret that notifier.secret names: %w", key, err)
 		}

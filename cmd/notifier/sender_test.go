@@ -183,6 +183,8 @@ func checkContents(t *testing.T, s *harness.Space, got *exampleInboxes) {
 			"routing_key":      "key",
 			"payload.severity": "error",
 			"payload.source":   s.Namespace + "/failed",
+			"event_action":     "trigger",
+			"dedup_key":        string(s.Get("failed").UID) + "/failure",
 		})
 	})
 

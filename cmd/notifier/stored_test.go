@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/argoproj/notifications-engine/pkg/services"
+	"github.com/tidwall/gjson"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -97,6 +99,19 @@ func TestStoredKeyOfAReply(t *testing.T) {
 
 	wantStored(t, "the key", e.key, "reply-uid-2")
 	wantStored(t, "the event's ID", e.id(&summary{}), "uid-2/reply")
+}
+
+// If the key changed, a delivery that is repeated after an upgrade would open a second alert.
+func TestStoredDedupKey(t *testing.T) {
+	d := &summary{}
+	d.UID = "uid-1"
+	service := &pagerDuty{notificationID: event{key: "retry-1-failure"}.id(d)}
+	service.ServiceKeys = map[string]string{"on-call": "key"}
+
+	body, err := service.encodeEvent(&services.PagerDutyV2Notification{}, "on-call")
+	must(t, err)
+
+	wantStored(t, "the dedup_key", gjson.GetBytes(body, "dedup_key").Str, "uid-1/retry-1-failure")
 }
 
 func TestStoredRouteKey(t *testing.T) {

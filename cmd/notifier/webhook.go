@@ -7,33 +7,16 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
-	"fmt"
-	"io"
 	"net/http"
 	"strings"
 
 	"github.com/argoproj/notifications-engine/pkg/services"
 )
 
-// maxResponseBytes limits how much of a webhook's response is read.
-const maxResponseBytes = 16 << 10
-
 // webhook replaces the engine's service of that type, with the same options. The engine follows redirects and
 // ignores response bodies, so it would count a login page, or a refusal with HTTP 200, as a success.
 type webhook struct{ services.WebhookOptions }
-
-// newWebhook parses JSON options, replacing each $key with its value from the Secret.
-func newWebhook(options []byte, secret map[string][]byte) (services.NotificationService, error) {
-	options = secretKeyPattern.ReplaceAllFunc(options, func(reference []byte) []byte {
-		quoted, _ := json.Marshal(string(secret[string(reference[1:])])) // every string can be encoded
-		return quoted[1 : len(quoted)-1]
-	})
-
-	w := &webhook{}
-	return w, json.Unmarshal(options, &w.WebhookOptions)
-}
 
 // Send returns nil only if the receiver has accepted the notification.
 func (w *webhook) Send(n services.Notification, to services.Destination) error {
@@ -45,23 +28,14 @@ func (w *webhook) Send(n services.Notification, to services.Destination) error {
 		return err
 	}
 
-	transport := &http.Transport{
-		Proxy:             http.ProxyFromEnvironment,
-		DisableKeepAlives: true,
-		TLSClientConfig:   &tls.Config{InsecureSkipVerify: w.InsecureSkipVerify},
-	}
-	response, err := transport.RoundTrip(request) // unlike http.Client, this doesn't follow redirects
+	response, err := httpClient{insecureSkipVerify: w.InsecureSkipVerify}.Do(request)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = response.Body.Close() }()
 
-	body, _ := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes)) // without a body, the status decides
-	if response.StatusCode/100 == 3 {
-		return fmt.Errorf("the receiver redirects with HTTP %d; check the service's url and credentials", response.StatusCode)
-	}
-	if response.StatusCode/100 != 2 || isRefusal(body) {
-		return fmt.Errorf("the receiver refused it with HTTP %d: %.1000s", response.StatusCode, body)
+	body := readBody(response)
+	if isRefusal(body) {
+		return newRefusal(response, body)
 	}
 	return nil
 }
