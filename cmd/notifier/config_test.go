@@ -56,7 +56,7 @@ func TestFilesAreReadAsWindowsSavesThem(t *testing.T) {
 	for name, fileEncoding := range encodings {
 		t.Run(name, func(t *testing.T) {
 			save := func(text string) string {
-				encoded, err := fileEncoding.NewEncoder().String(text + "\r\n")
+				encoded, err := fileEncoding.NewEncoder().String(text + " \r\n") // the space is from echo text > file
 				must(t, err)
 				return writeFile(t, encoded)
 			}

@@ -176,7 +176,7 @@ func (s *sender) readSecret(options string) (*corev1.Secret, error) {
 		if err != nil {
 			return nil, fmt.Errorf("add the key %s to the Secret that notifier.secret names: %w", key, err)
 		}
-		secret.Data[key] = bytes.TrimRight(value, "\r\n")
+		secret.Data[key] = bytes.TrimSpace(value)
 	}
 
 	return secret, nil
