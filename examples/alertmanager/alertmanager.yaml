@@ -6,6 +6,7 @@ route:
     matchers: ['delegate="true"']
     group_by: [alertname]
     group_wait: 30s
+    # Alertmanager reports a resolved alert after at most this time. Until then, its job can still be approved.
     group_interval: 5m
     repeat_interval: 4h
     continue: true
@@ -16,7 +17,7 @@ receivers:
 - name: delegation
   webhook_configs:
   - url: http://alert-receiver.alerts.svc:9000/hooks/alerts
-    send_resolved: false
+    send_resolved: true
     http_config:
       authorization:
         credentials_file: /etc/alertmanager/secrets/alert-receiver/token

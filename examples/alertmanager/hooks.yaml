@@ -7,7 +7,7 @@
       parameter: {source: header, name: Authorization}
       value: 'Bearer {{ getenv "TOKEN" }}'
   trigger-rule-mismatch-http-response-code: 401
-  execute-command: ./create-jobs.sh
+  execute-command: ./handle-alerts.sh
   pass-file-to-command:
   - {source: entire-payload, envname: NOTIFICATION}
   # Without this, webhook acknowledges the notification before the jobs exist.

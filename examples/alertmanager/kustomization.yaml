@@ -7,7 +7,7 @@ resources:
 - remoteagent.yaml
 configMapGenerator:
 - name: alert-receiver
-  files: [create-jobs.sh, hooks.yaml]
+  files: [handle-alerts.sh, hooks.yaml]
   options:
     annotations:
       # Flux's postBuild would take the script's variables for its own.

@@ -10,8 +10,8 @@ metadata:
 rules:
 - apiGroups: [a2a.delegation.dev]
   resources: [delegations]
-  # The plugin needs get to compare a repeated alert with the existing job.
-  verbs: [create, get]
+  # The plugin needs get to compare a repeated alert with the existing job, and list and patch to cancel jobs.
+  verbs: [create, get, list, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -26,6 +26,8 @@ spec:
           value: investigator
         - name: TTL_SECONDS
           value: "604800" # 7 days
+        - name: INPUT_TIMEOUT
+          value: 1h
         - name: TOKEN
           valueFrom:
             secretKeyRef:

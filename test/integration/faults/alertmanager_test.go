@@ -36,11 +36,6 @@ const (
 // lists its tasks, so only examples/alertmanager prevents a second task.
 func TestAlertmanagerExampleStartsOneTaskPerAlert(t *testing.T) {
 	t.Parallel()
-	for _, program := range []string{"prometheus-alertmanager", "webhook", "jq"} {
-		_, err := exec.LookPath(program)
-		need.Installed(t, err)
-	}
-
 	s := cluster.Space(t)
 	agent := harness.StartScriptedAgent(t, harness.Switches{Script: "hold", ListNothing: true})
 	example := applyAlertExample(t, s, agent.URL)
@@ -120,6 +115,11 @@ type alertExample struct {
 
 func applyAlertExample(t *testing.T, s *harness.Space, agentURL string) *alertExample {
 	t.Helper()
+	for _, program := range []string{"prometheus-alertmanager", "webhook", "jq"} {
+		_, err := exec.LookPath(program)
+		need.Installed(t, err)
+	}
+
 	e := &alertExample{t: t, space: s, dir: t.TempDir(), address: harness.FreeAddress(t)}
 	s.Shell(fmt.Sprintf(`set -e; cd %q; cp %q/examples/alertmanager/* .
 		sed -i -E -e 's|namespace: alerts|namespace: %s|' \
