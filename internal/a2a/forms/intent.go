@@ -34,6 +34,9 @@ var answerPaths = []string{
 	"interruptResponse.response", // Strands
 }
 
+// perCallDecisions are the types of answer in the per_call mode of LangGraph's middleware. Other data has a type too.
+var perCallDecisions = []string{"approve", "reject", "edit", "respond"}
+
 // IsRejection reports whether a reply rejects: with the word reject, or with a form's answer of false or "reject".
 func IsRejection(reply v1alpha1.MessageTemplate) bool {
 	return Rejects(inlineTexts(reply.Parts), inlineData(reply.Parts))
@@ -91,8 +94,15 @@ func isSignIn(data []byte) bool {
 func findAnswers(data [][]byte) []gjson.Result {
 	var answers []gjson.Result
 	for _, raw := range data {
-		for _, value := range unwrapResume(gjson.ParseBytes(raw)) {
+		part := gjson.ParseBytes(raw)
+		resumes := part.Get("resume").Exists()
+
+		for _, value := range unwrapResume(part) {
 			answers = append(answers, answersIn(value)...)
+
+			if decision := value.Get("type"); resumes && slices.Contains(perCallDecisions, decision.Str) {
+				answers = append(answers, decision)
+			}
 		}
 	}
 	return answers

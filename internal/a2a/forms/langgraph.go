@@ -51,6 +51,9 @@ func (langGraph) Read(stored gjson.Result) Request {
 }
 
 func parseInterrupts(interrupts []gjson.Result) (Request, resumeFunc) {
+	if len(interrupts) > 0 && !slices.ContainsFunc(interrupts, isNoToolApproval) {
+		return parseToolApprovals(interrupts)
+	}
 	if len(interrupts) == 1 {
 		request, resumeValue := parseInterrupt(interrupts[0])
 		return request, resumeValue.addressedTo(interrupts[0].Get("id").Str)
@@ -59,7 +62,7 @@ func parseInterrupts(interrupts []gjson.Result) (Request, resumeFunc) {
 	// The server accepts only one part, which maps interrupt IDs to values. Each interrupt becomes a field.
 	var request Request
 	for _, interrupt := range interrupts {
-		field := parseField(interrupt.Get("id").Str, interrupt.Get("response_schema"), nil)
+		field := parseValueField(interrupt.Get("id").Str, interrupt.Get("response_schema"))
 		field.Label = formatValue(interrupt.Get("value"))
 		field.Required = true
 		request.Fields = append(request.Fields, field)
@@ -107,7 +110,7 @@ func parseInterrupt(interrupt gjson.Result) (Request, resumeFunc) {
 
 // parseValueInterrupt parses an interrupt whose schema is missing or describes a single value.
 func parseValueInterrupt(prompt, schema gjson.Result) (Request, resumeFunc) {
-	field := parseField("value", schema, nil)
+	field := parseValueField("value", schema)
 	field.Required = true
 	valueRequest := Request{Fields: []Field{field}}
 
@@ -147,12 +150,43 @@ func parseActionRequests(actions []gjson.Result) (Request, resumeFunc) {
 			return nil, errNoDecision
 		}
 
-		decision := object{"type": answer.Decision}
-		if answer.Decision == Reject && answer.Text != "" {
-			decision["message"] = answer.Text
-			answer.Text = ""
+		return object{"decisions": slices.Repeat([]object{takeDecision(answer)}, len(actions))}, nil
+	}
+}
+
+func isNoToolApproval(interrupt gjson.Result) bool {
+	return interrupt.Get("value.type").Str != "tool_approval"
+}
+
+// parseToolApprovals parses the interrupts of that middleware's per_call mode at LangChain 1.7. Each is about one call,
+// and expects a single decision.
+func parseToolApprovals(interrupts []gjson.Result) (Request, resumeFunc) {
+	request := Request{Approval: true}
+	for _, interrupt := range interrupts {
+		request.addCall(interrupt.Get("value.name").Str, interrupt.Get("value.args"))
+		request.addNote(interrupt.Get("value.description"))
+	}
+
+	return request, func(answer *Answer) (any, error) {
+		if answer.Decision == "" {
+			return nil, errNoDecision
 		}
 
-		return object{"decisions": slices.Repeat([]object{decision}, len(actions))}, nil
+		decision := takeDecision(answer)
+		decisions := object{}
+		for _, interrupt := range interrupts {
+			decisions[interrupt.Get("id").Str] = decision
+		}
+		return decisions, nil
 	}
+}
+
+// takeDecision returns the middleware's decision about one call. It clears answer.Text if that becomes the reason.
+func takeDecision(answer *Answer) object {
+	decision := object{"type": answer.Decision}
+	if answer.Decision == Reject && answer.Text != "" {
+		decision["message"] = answer.Text
+		answer.Text = ""
+	}
+	return decision
 }
