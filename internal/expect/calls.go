@@ -44,6 +44,10 @@ type toolCall struct {
 	stage stage
 	// value is what the tool has returned, without the framework's wrappers.
 	value gjson.Result
+	// blocks is the list of content blocks whose text is value, if the result is one.
+	blocks gjson.Result
+	// markedAsError is true if the framework or MCP reports an error, whatever value says.
+	markedAsError bool
 	// failed is true if value is an error, or is negative.
 	failed bool
 	// negative is true if value is no error but says no, as the status "declined" does. A tool that only looks a
