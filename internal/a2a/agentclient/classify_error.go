@@ -118,6 +118,9 @@ func parseError(req *request, status int, value gjson.Result) parsedBody {
 	sessionStarting := status == http.StatusConflict && body.rpcCode == rpcSessionStarting
 	body.asksToResend = refusedForNow || sessionStarting
 
+	if req.isMessage() && body.hasError(wire.CodeInvalidParams) {
+		return reclassifyLangGraphOutage(req, body)
+	}
 	if body.err == nil {
 		body.err = classifyUnknownError(req, status, body.rpcCode, details.fromA2A)
 	}

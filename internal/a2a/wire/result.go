@@ -14,7 +14,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Outcome is what a call to an agent proved. It depends on what happened on the wire, never on the text of an error.
+// Outcome is what a call to an agent proved. It depends on what happened on the wire. The text of an error counts
+// only where a framework is known to use one code for different outcomes.
 type Outcome string
 
 const (
