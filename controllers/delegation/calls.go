@@ -152,16 +152,16 @@ func (r *Reconciler) callIdempotent(
 	case wire.CheckCard:
 		return rc.agent.CheckCard(ctx, options)
 	case wire.ListTasks:
-		return agent.FindTask(ctx, call.Query)
+		return confirmCompletion(ctx, agent, agent.FindTask(ctx, call.Query))
 	case wire.ListContext:
 		return agent.FindOpenTask(ctx, call.Query)
 	case wire.SearchTask:
-		return agent.FindInTask(ctx, call.TaskID, call.Query.MessageID)
+		return confirmCompletion(ctx, agent, agent.FindInTask(ctx, call.TaskID, call.Query.MessageID))
 	case wire.CancelTask:
 		return cancelTask(ctx, agent, rc.taskIdentity(), call.TaskID)
 	default: // wire.GetTask
 		began := r.Clock.Now()
-		result := rc.taskIdentity().Check(agent.GetTask(ctx, call.TaskID))
+		result := pollTask(ctx, agent, rc.taskIdentity(), call.TaskID)
 		r.Agents.Polls.Polled(rc.delegation.UID, began, result)
 		return result
 	}
@@ -176,7 +176,7 @@ func cancelTask(ctx context.Context, agent *agentclient.Client, task outbox.Task
 	pollCtx, cancel := agent.WithTimeout(ctx, agentpool.TaskCallTimeout/2)
 	defer cancel()
 
-	polled := task.Check(agent.GetTask(pollCtx, id))
+	polled := pollTask(pollCtx, agent, task, id)
 	if result, skip := caller.SkipCancel(polled); skip {
 		return result
 	}

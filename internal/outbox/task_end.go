@@ -25,10 +25,8 @@ func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 	if result != nil {
 		dec.applyTools(draft, evidence)
 	}
-	if draft.reportsSuccess() && dec.spec.Expect != nil {
-		draft.Verdict = dec.judgeSuccess(draft, evidence)
-	} else if draft.reportsSuccess() {
-		dec.applyDefaultVerdict(draft, evidence, result)
+	if draft.reportsSuccess() {
+		dec.applySuccessVerdict(draft, evidence, result)
 	}
 
 	if dec.hasSucceeded(draft) {
@@ -47,6 +45,19 @@ func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 	retryPending := dec.applyRetryPolicy(draft)
 	if !retryPending {
 		draft.applyReport(dec.explainEnd(draft))
+	}
+}
+
+// applySuccessVerdict sets the verdict on a report of success, if there is one. result is nil if the response is lost.
+func (dec jobDecision) applySuccessVerdict(draft *statusDraft, evidence *Evidence, result *CallResult) {
+	switch {
+	case dec.hasSkippedQuestion(result):
+		draft.Verdict = contradicted("its question was closed at the agent, without a reply from the operator")
+		draft.endedLocally = true // the task doesn't show that it has asked
+	case dec.spec.Expect != nil:
+		draft.Verdict = dec.judgeSuccess(draft, evidence)
+	default:
+		dec.applyDefaultVerdict(draft, evidence, result)
 	}
 }
 

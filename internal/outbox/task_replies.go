@@ -43,6 +43,24 @@ func (dec jobDecision) mayHaveReply(question *v1alpha1.Question) bool {
 	return isClaimedBy(question, replier) && hasAttemptInDoubt(replier, dec.status.TaskID)
 }
 
+// hasSkippedQuestion reports whether a task seems to have completed although no reply has reached its latest question.
+// At LangGraph's Agent Server 0.16, any other run of the thread has that effect, such as a rejection in Studio. Other
+// agents may get their answer elsewhere, and mean what they report. result may be nil.
+func (dec jobDecision) hasSkippedQuestion(result *CallResult) bool {
+	if result == nil || result.Task == nil || !result.Task.UnreliableCompletion {
+		return false
+	}
+
+	question := dec.status.LatestQuestion()
+	if question == nil || question.IsReplied() {
+		return false
+	}
+
+	// A reply starts a run, which gives the task a new timestamp. Without one, a reply in doubt hasn't arrived.
+	hasRunSince := dec.status.StateTime == nil || dec.isNewer(result.Task)
+	return !hasRunSince || !dec.mayHaveReply(question)
+}
+
 // hasPendingReply reports whether an unfinished reply has claimed a question.
 func (dec jobDecision) hasPendingReply(question *v1alpha1.Question) bool {
 	replier := dec.Related.ClaimingReply

@@ -187,7 +187,7 @@ func (dec jobDecision) explainVerdict(draft *statusDraft) *record.Report {
 		return dec.explain(text.ApprovalRejected, "reply", draft.describeRejectingReply())
 	case v1alpha1.VerdictExpectationNotMet:
 		if dec.spec.Expect == nil {
-			return dec.explain(text.Contradicted, "cause", verdict.Message)
+			return dec.explainContradiction(draft)
 		}
 
 		tool := dec.calledExpectedTool(draft)

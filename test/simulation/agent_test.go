@@ -85,6 +85,8 @@ type traits struct {
 	asksUntyped bool
 	// approvesNewestCall makes that form kagent-langgraph's, whose decisions name no call.
 	approvesNewestCall bool
+	// completesUnreliably makes a blocking agent act like LangGraph's Agent Server. See completion_test.go.
+	completesUnreliably bool
 	// private keeps other namespaces from using the RemoteAgent.
 	private bool
 	// hidesHistory makes the agent return its tasks without a history.
@@ -349,7 +351,7 @@ func (a *agent) handleGetTask(c call) (result any, code int) {
 	if t == nil {
 		return nil, code
 	}
-	return t.encode(), 0
+	return t.encodeForPoll(), 0
 }
 
 func (a *agent) handleCancelTask(c call) (result any, code int) {
@@ -437,6 +439,9 @@ func (a *agent) newTask(c call) *task {
 		interrupted: make(chan struct{}),
 	}
 	must(json.Unmarshal([]byte(message.Get("parts.0.text").Str), &t.script))
+	if a.completesUnreliably {
+		t.id = t.contextID + ":" + t.id
+	}
 
 	earlierTasks := 0
 	for _, other := range a.tasks {
@@ -500,6 +505,9 @@ func (a *agent) awaitTask(ctx context.Context, id string) (member string, _ loss
 	}
 
 	encoded := t.encode()
+	if a.completesUnreliably && t.lastStep().state == canceled {
+		encoded = t.encodeAsCompleted()
+	}
 	if a.respondsWithoutHistory {
 		delete(encoded, "history")
 	}

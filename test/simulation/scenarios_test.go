@@ -63,6 +63,7 @@ func allScenarios() map[string]func(*world) {
 		backfillScenarios,
 		breakerScenarios,
 		cardScenarios,
+		completionScenarios,
 		deadlineScenarios,
 		deployScenarios,
 		drainScenarios,

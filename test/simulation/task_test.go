@@ -63,7 +63,9 @@ type task struct {
 	pretends bool
 	// isRepeated is true if the gateway has made two tasks of the message, and this is one of them.
 	isRepeated bool
-	history    []json.RawMessage
+	// misleadsNextPoll makes one poll show the task as completed.
+	misleadsNextPoll bool
+	history          []json.RawMessage
 	// steps are the changes of the state. The last one may be in the future.
 	steps   []step
 	replies []reply

@@ -30,6 +30,8 @@ func decodeTask(rawTask Object) wire.Task {
 		Message:   messagePreview(partsContainer(status.Get("message")), maxPreview),
 	}
 
+	task.UnreliableCompletion = hasUnreliableCompletion(&task)
+
 	decodeHistory(rawTask, &task)
 	return task
 }

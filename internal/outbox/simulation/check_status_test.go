@@ -24,6 +24,7 @@ func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 	s.checkTaskEnd(write, old, next)
 	s.checkEndAfterRejection(old, next)
 	s.checkEvidence(old, next)
+	s.checkCompletion(old, next)
 	s.checkOverruleKept(old, next)
 	s.checkFailureAfterWork(old, next)
 	s.checkRetryNeedsForce(next)

@@ -88,8 +88,9 @@ func (r *fakeReplica) query(scope *reconcileScope, call outbox.Call, done func(*
 			if result, skip := caller.SkipCancel(agent.getTask(call.TaskID)); skip {
 				return result
 			}
+			return agent.handle(call)
 		}
-		return agent.handle(call)
+		return agent.confirm(call.Operation, agent.mislead(agent.handle(call)))
 	}
 
 	r.roundTrip(serve, func(result wire.Result) {

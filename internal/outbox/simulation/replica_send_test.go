@@ -345,6 +345,7 @@ func (r *fakeReplica) handleResponse(attempt *sendAttempt, result wire.Result) {
 	if result.Task != nil && knownToDiffer(result.Task.ID, message.taskID) { // as package agent decodes it
 		result = wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeTaskMismatch}
 	}
+	result = attempt.agent.confirm(wire.SendMessage, attempt.agent.mislead(result))
 	if caller.NeedsHistory(attempt.call, result) {
 		r.fetchHistory(attempt, result.Task)
 	}

@@ -241,6 +241,26 @@ var removedRules = []struct {
 	},
 	{
 		removal: defects.Defect{
+			Name:      "an unreliable completion needs a further poll",
+			File:      "../caller/completion.go",
+			Function:  "NeedsConfirmation",
+			Statement: "return false",
+		},
+		firstSeed:  4,
+		wantBroken: promiseEvidence,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "an unreliable completion needs a reply to its question",
+			File:      "../task_replies.go",
+			Function:  "hasSkippedQuestion",
+			Statement: "return false",
+		},
+		firstSeed:  4,
+		wantBroken: promiseEvidence,
+	},
+	{
+		removal: defects.Defect{
 			Name:      "a question has a position",
 			File:      "../task_question.go",
 			Function:  "numberQuestion",

@@ -54,6 +54,8 @@ type fakeTask struct {
 	questionNumber int
 	questionText   string
 	replies        []acceptedReply
+	// skippedQuestion is true if the task has completed without a reply to its latest question.
+	skippedQuestion bool
 	// miscounted is true if a reply was attempted for a repeated question, which the task may only have seemed to ask.
 	miscounted bool
 	// lateReplies are the messageIds of replies to a repeated question that arrived after the task had continued.
@@ -152,6 +154,7 @@ func (t *fakeTask) moveTo(state v1alpha1.TaskState) {
 	status := taskStatus{at: s.elapsed, state: state, historyLength: len(t.history)}
 	if state.Interrupted() {
 		t.askQuestion()
+		t.maySkipQuestion()
 		status.message = t.questionText
 		status.questionNumber = t.questionNumber
 	}
@@ -299,6 +302,7 @@ func (t *fakeTask) snapshot(asOf time.Duration) *wire.Task {
 		}
 	}
 
+	task.UnreliableCompletion = t.agent.sim.completesUnreliably() && status.state == v1alpha1.TaskStateCompleted
 	if status.state.Terminal() {
 		t.addEvidence(task)
 	}
