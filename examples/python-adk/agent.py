@@ -18,7 +18,6 @@ from google.adk import Agent
 from google.adk.a2a.utils.agent_card_builder import AgentCardBuilder
 from google.adk.apps import App, ResumabilityConfig
 from google.adk.artifacts import FileArtifactService
-from google.adk.integrations.openai import OpenAILlm
 from google.adk.tools import FunctionTool
 from sqlalchemy.ext.asyncio import create_async_engine
 from starlette.applications import Starlette
@@ -28,6 +27,7 @@ sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
 
 from resume import REPORTED_WORK, Resumable, resume_tasks, safe_to_repeat
 from resume_adk import AppExecutor, ResumableSessionService, reports_all_work
+from resume_adk_openai import OpenAIChat
 
 HOST = os.environ.get("HOST", "127.0.0.1")
 PORT = int(os.environ.get("PORT", "8000"))
@@ -79,7 +79,7 @@ agent = Agent(
     name="shop",
     description=DESCRIPTION,
     instruction=INSTRUCTIONS,
-    model=OpenAILlm(model=MODEL),
+    model=OpenAIChat(model=MODEL),
     tools=[ship, FunctionTool(refund, require_confirmation=True)],
 )
 app = App(name="shop", root_agent=agent, resumability_config=ResumabilityConfig(is_resumable=True))

@@ -1,101 +1,67 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Makes ADK continue its work when resume.py repeats a message. Copy this file into your project.
+"""Serves an ADK app over A2A, and continues its work when resume.py repeats a message.
+
+Copy this file into your project, together with the other resume_adk_*.py files.
 
 On its own, ADK 2.17 treats a repeated request as a new turn, and completes the task on a repeated approval.
 It also accepts an approval as the first message of another task, which this adapter rejects.
 """
 
-import inspect
+import json
 import logging
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 
 from a2a.server.agent_execution import RequestContext
+from a2a.server.events import Event as TaskEvent
 from a2a.server.events import EventQueue
 from a2a.server.tasks import TaskUpdater
-from a2a.types import Part, Task
+from a2a.types import Part, Task, TaskState
 from google.adk import Event, Runner
-from google.adk.a2a.converters.part_converter import A2APartToGenAIPartConverter
+from google.adk.a2a.converters.event_converter import convert_event_to_a2a_events
+from google.adk.a2a.converters.part_converter import A2APartToGenAIPartConverter, convert_a2a_part_to_genai_part
 from google.adk.a2a.converters.request_converter import AgentRunRequest, convert_a2a_request_to_agent_run_request
 from google.adk.a2a.executor.a2a_agent_executor import A2aAgentExecutor
 from google.adk.a2a.executor.config import A2aAgentExecutorConfig
 from google.adk.a2a.executor.interceptors.include_artifacts_in_a2a_event import (
     include_artifacts_in_a2a_event_interceptor,
 )
-from google.adk.agents import InvocationContext, LlmAgent
 from google.adk.apps import App
 from google.adk.artifacts import BaseArtifactService
-from google.adk.flows.llm_flows.functions import generate_request_confirmation_event
-from google.adk.sessions import DatabaseSessionService, Session
-from google.adk.tools import BaseTool, FunctionTool, LongRunningFunctionTool
-from google.adk.tools.tool_confirmation import ToolConfirmation
-from google.genai.types import FinishReason, FunctionCall, FunctionResponse, ModelContent
+from google.adk.sessions import Session
+from google.genai import types
+from google.protobuf.json_format import MessageToJson
 
-from resume import CallInDoubtError, describe_error, is_safe_to_repeat
+from resume import describe_error, tool_reports
+from resume_adk_calls import CallWatcher, Run, as_json, current_run, reports_all_work
+from resume_adk_session import ResumableSessionService, last_open_question, open_calls
 
-TAG = "a2a_message"
-CONFIRMATION = "adk_request_confirmation"  # the function with which ADK asks for an approval
-SIGN_IN = "adk_request_credential"  # the function with which ADK asks for a sign-in
+__all__ = ["AppExecutor", "ResumableSessionService", "reports_all_work"]
+
+TAG = "a2a_message"  # in an event's metadata, the message that has caused it
+ASKS = "a2a_question"  # in an event's metadata, true if its text is a question
 
 logger = logging.getLogger(__name__)
 
 
-def reports_all_work(app: App) -> bool:
-    """Returns True only if the app is certain to do all of its work in tool calls, which AppExecutor reports first.
-
-    That holds for a single LlmAgent whose tools are functions. Workflows, sub-agents, plugins, callbacks, toolsets,
-    code executors and the model's built-in tools can all work without a report.
-    """
-    agent = app.root_agent
-    if type(agent) is not LlmAgent:
-        return False
-
-    callbacks = [value for name, value in agent if name.endswith("_callback")]
-    instruction_providers = filter(callable, [agent.instruction, agent.global_instruction])
-    built_in_tools = agent.generate_content_config and agent.generate_content_config.tools
-    if any([app.plugins, agent.sub_agents, agent.code_executor, built_in_tools, *callbacks, *instruction_providers]):
-        return False
-
-    return all(inspect.isroutine(tool) or type(tool) in (FunctionTool, LongRunningFunctionTool) for tool in agent.tools)
-
-
-class ResumableSessionService(DatabaseSessionService):
-    """Presents an open tool call as its session's last event, because only then does ADK 2.17 resume it.
-
-    Otherwise the task would complete without the work after a callback has changed the state.
-    """
-
-    async def get_session(self, **query) -> Session | None:
-        session = await super().get_session(**query)
-        if session:
-            _move_open_call_to_end(session.events)
-        return session
-
-    async def append_event(self, session: Session, event: Event) -> Event:
-        stored = await super().append_event(session, event)
-        _move_open_call_to_end(session.events)
-        return stored
-
-
-def _move_open_call_to_end(events: list[Event]) -> None:
-    last_turn = next((event for event in reversed(events) if event.content), None)
-    if last_turn and last_turn.get_function_calls():
-        events.remove(last_turn)
-        events.append(last_turn)
-
-
 class AppExecutor(A2aAgentExecutor):
-    """Serves a resumable app with a single agent. Each file that a tool saves becomes an artifact of the task.
+    """Serves a resumable app. Each file that a tool saves becomes an artifact of the task.
 
     `files` is needed only for such tools. It must survive a restart, because a resumed task sends its files again.
     """
 
     def __init__(self, app: App, sessions: ResumableSessionService, files: BaseArtifactService | None = None) -> None:
+        if not (app.resumability_config and app.resumability_config.is_resumable):
+            raise ValueError("The app would skip work after a reply. Set ResumabilityConfig(is_resumable=True).")
+
         runner = _ResumingRunner(app=app, session_service=sessions, artifact_service=files)
+        runner.plugin_manager.plugins.insert(0, CallWatcher("call_watcher"))
         config = A2aAgentExecutorConfig(
             request_converter=_tagged_request,
+            a2a_part_converter=_model_part,
+            event_converter=_task_events,
             execute_interceptors=[include_artifacts_in_a2a_event_interceptor],
         )
         # Without use_legacy, a caller could select ADK's other executor, which adds artifacts before the work is done.
@@ -110,6 +76,7 @@ class AppExecutor(A2aAgentExecutor):
         elif _has_result(context.current_task):  # ADK would add it a second time
             await updater.complete()
         else:
+            current_run.set(Run(updater, tool_reports(context.current_task)))
             await super().execute(context, event_queue)
 
 
@@ -131,112 +98,106 @@ def _tagged_request(context: RequestContext, part_converter: A2APartToGenAIPartC
     return request
 
 
+def _model_part(part: Part) -> types.Part | None:
+    """Hands data to the model as text. ADK 2.17 would wrap it in a file."""
+    if part.HasField("data") and "adk_type" not in part.metadata:
+        # Protobuf has no integers, so order 17 would become 17.0.
+        data = json.loads(MessageToJson(part.data), parse_float=lambda text: json.loads(text.removesuffix(".0")))
+        return types.Part(text=as_json(data))
+    return convert_a2a_part_to_genai_part(part)
+
+
+def _task_events(event: Event, *context) -> list[TaskEvent]:
+    updates = convert_event_to_a2a_events(event, *context)
+    if (event.custom_metadata or {}).get(ASKS):
+        updates[-1].status.state = TaskState.TASK_STATE_INPUT_REQUIRED
+    return updates
+
+
 class _ResumingRunner(Runner):
     async def run_async(self, **request) -> AsyncIterator[Event]:
+        run = current_run.get()
         try:
-            async with aclosing(self._start_or_continue(**request)) as events:
+            async with aclosing(self._start_or_continue(run, **request)) as events:
                 async for event in events:
-                    if event.finish_reason == FinishReason.MAX_TOKENS:  # ADK 2.17 would take half an answer as a result
-                        yield self._failure("MAX_TOKENS", "The model stopped at its token limit.")
-                        return
                     yield _without_error_text(event)
+                    if run.failure:
+                        run.fail(run.failure)
         except Exception as error:
             # ADK's executor would report only an id to search for in the log.
             logger.exception("The run in session %s failed", request["session_id"])
-            yield self._failure(type(error).__name__, describe_error(error))
+            cause = run.failure or describe_error(error)
+            yield Event(author=self.agent.name, error_code=type(error).__name__, error_message=cause)
 
-    def _failure(self, code: str, cause: str) -> Event:
-        return Event(author=self.agent.name, error_code=code, error_message=cause)
-
-    def _interrupted_run(self, call: FunctionCall) -> Event:
-        """Reports a run that is in doubt. It has no id, because the result of the next run must not close it."""
-        return Event(author=self.agent.name, content=ModelContent([{"function_call": {"name": call.name}}]))
-
-    async def _start_or_continue(self, *, user_id: str, session_id: str, **request) -> AsyncIterator[Event]:
-        session = await self.session_service.get_session(app_name=self.app_name, user_id=user_id, session_id=session_id)
-        tag = request["run_config"].custom_metadata[TAG]
-        stored = [event for event in session.events if (event.custom_metadata or {}).get(TAG) == tag]
-
-        if _lacks_question(stored):
-            stored.append(await self._store_question(session, stored[-1]))
+    async def _start_or_continue(self, run: Run, **request) -> AsyncIterator[Event]:
+        session, stored = await self._load(request)
+        if question := await self.session_service.store_missing_question(session, stored):
+            stored.append(question)
 
         if stored:
-            open_calls = _open_calls(session, stored[0].invocation_id)
-            if unsafe := [call.name for call in open_calls if call.name not in self._tools_safe_to_repeat()]:
-                raise CallInDoubtError(unsafe)
-
-            # The first event is the message. The others may have a result or a question that didn't reach the task.
-            for event in stored[1:]:
-                yield event
-
-            # ADK 2.17 doesn't report a call again when a reply starts it, so nothing would show that it is repeated.
-            replayed = [call for event in stored for call in event.get_function_calls()]
-            for call in open_calls:
-                if call not in replayed:
-                    yield self._interrupted_run(call)
+            run.interrupted = {call.id: call.name for call in open_calls(_invocation(session, stored))}
             request.update(invocation_id=stored[0].invocation_id, new_message=None)
 
-        async with aclosing(super().run_async(user_id=user_id, session_id=session_id, **request)) as events:
+        # The first event is the message. The others may have a result or a question that didn't reach the task.
+        for event in stored[1:]:
+            if not any(call.id in run.interrupted for call in event.get_function_calls()):
+                yield event
+
+        async with aclosing(super().run_async(**request)) as events:
             async for event in events:
                 yield event
 
-    def _tools_safe_to_repeat(self) -> set[str]:
-        tools = [FunctionTool(tool) if inspect.isroutine(tool) else tool for tool in getattr(self.agent, "tools", [])]
-        marked = [tool for tool in tools if is_safe_to_repeat(tool) or is_safe_to_repeat(getattr(tool, "func", None))]
-        return {tool.name for tool in marked if isinstance(tool, BaseTool)}
+        session, stored = await self._load(request)
+        if ending := _ending(run, _invocation(session, stored), stored):
+            yield ending
 
-    async def _store_question(self, session: Session, results: Event) -> Event:
-        calls = next(event for event in reversed(session.events) if event.get_function_calls())
-        invocation = InvocationContext(
-            session_service=self.session_service,
-            session=session,
-            agent=self.agent,
-            invocation_id=results.invocation_id,
+    async def _load(self, request: dict) -> tuple[Session, list[Event]]:
+        """Returns the session, and the events that the request's message has caused."""
+        session = await self.session_service.get_session(
+            app_name=self.app_name, user_id=request["user_id"], session_id=request["session_id"]
         )
-
-        question = generate_request_confirmation_event(invocation, calls, results)
-        question.custom_metadata = results.custom_metadata
-        return await self.session_service.append_event(session, question)
+        tag = request["run_config"].custom_metadata[TAG]
+        return session, [event for event in session.events if (event.custom_metadata or {}).get(TAG) == tag]
 
 
-def _open_calls(session: Session, invocation_id: str) -> list[FunctionCall]:
-    """Returns the calls of an invocation that may have begun, and have no result. ADK runs them when it resumes."""
-    calls = {}
-    open_calls = {}
-
-    for event in session.events:
-        calls.update({call.id: call for call in event.get_function_calls()})
-        if event.invocation_id != invocation_id:
-            continue
-
-        for call in event.get_function_calls():
-            if call.name not in (CONFIRMATION, SIGN_IN):
-                open_calls[call.id] = call
-
-        for response in event.get_function_responses():
-            open_calls.pop(response.id, None)
-            if released := calls.get(_released_call_id(calls.get(response.id), response)):
-                open_calls[released.id] = released
-
-    return list(open_calls.values())
+def _invocation(session: Session, stored: list[Event]) -> list[Event]:
+    """Adds the events before a reply to those that it has caused."""
+    return [event for event in session.events if event.invocation_id == stored[0].invocation_id]
 
 
-def _released_call_id(question: FunctionCall | None, reply: FunctionResponse) -> str | None:
-    """Returns the id of the call that an approval or a sign-in starts. Until then, a placeholder is its result."""
-    if question is None:
+def _ending(run: Run, invocation: list[Event], stored: list[Event]) -> Event | None:
+    """Returns the question or the result, unless ADK's last event is just that. Fails a run that has left work open."""
+    if run.failure:
+        run.fail(run.failure)
+
+    # Parallel agents can each have a question. ADK 2.17 shows only the last, and applies a reply to only one agent.
+    if question := last_open_question(invocation):
+        asked = [event.long_running_tool_ids for event in stored if event.long_running_tool_ids]
+        return None if asked[-1:] == [question.long_running_tool_ids] else question
+
+    answer = next((event for event in reversed(stored) if _text(event) or event.output is not None), None)
+    unfinished = {call.id: call.name for call in open_calls(invocation)} | run.hidden
+    if answer and _text(answer) and answer.isolation_scope in unfinished:  # a sub-agent with mode="task" asks in words
+        return Event(author=answer.author, content=answer.content, custom_metadata={ASKS: True})
+    if unfinished:
+        names = " and ".join(sorted(set(unfinished.values())))
+        run.fail(f"The agent stopped without the result of {names}. Check whether that work was done.")
+
+    last = next((event for event in reversed(stored) if event.content), None)
+    if answer is None or (answer is last and _text(answer)):
         return None
-    if question.name == SIGN_IN:
-        return question.args["functionCallId"]
-    if question.name == CONFIRMATION and ToolConfirmation.from_response_dict(reply.response).confirmed:
-        return question.args["originalFunctionCall"]["id"]
-    return None
+
+    # ADK 2.17 would take the last content as the result, even that of exit_loop, and drop the output of a node.
+    output = _text(answer) if answer.output is None else answer.output
+    text = output if isinstance(output, str) else as_json(output)
+    return Event(author=answer.author, content=types.ModelContent(text))
 
 
-def _lacks_question(events: list[Event]) -> bool:
-    """With parallel calls, ADK 2.17 stores that one needs approval before it asks, and doesn't ask when it resumes."""
-    needs_approval = any(event.actions.requested_tool_confirmations for event in events)
-    has_asked = any(event.long_running_tool_ids for event in events)
-    return needs_approval and not has_asked
+def _text(event: Event) -> str:
+    """Returns what an agent says in an event, unless it goes on to call a tool."""
+    if event.author == "user" or not event.content or event.get_function_calls():
+        return ""
+    return "".join(part.text for part in event.content.parts or [] if part.text and not part.thought)
 
 
 def _without_error_text(event: Event) -> Event:

@@ -1,0 +1,462 @@
+# Copyright The Delegation Operator Authors.
+# SPDX-License-Identifier: Apache-2.0
+
+"""Runs agents of many shapes behind the ADK adapter, in one process and with scripted models.
+
+A crash freezes the run. A new server then resumes the task from the same stores.
+"""
+
+import asyncio
+import dataclasses
+import datetime
+import decimal
+import itertools
+import json
+import logging
+import sys
+import tempfile
+import unittest
+import uuid
+import warnings
+
+import httpx
+import pydantic
+from a2a.server.context import ServerCallContext
+from a2a.server.request_handlers import DefaultRequestHandler
+from a2a.server.tasks import InMemoryTaskStore
+from a2a.types import AgentCard, Message, Part, Role, SendMessageRequest, TaskState
+from google.adk import Agent, Workflow
+from google.adk.agents import LoopAgent, ParallelAgent, SequentialAgent
+from google.adk.apps import App, ResumabilityConfig
+from google.adk.events import RequestInput
+from google.adk.models import BaseLlm, LlmResponse
+from google.adk.tools import FunctionTool, LongRunningFunctionTool, exit_loop
+from google.adk.tools.agent_tool import AgentTool
+from google.genai import types
+from google.protobuf.json_format import MessageToDict
+from openai import AsyncOpenAI
+
+from resume import Resumable, safe_to_repeat, task_messages
+from resume_adk import AppExecutor, ResumableSessionService
+from resume_adk_openai import OpenAIChat
+
+CALLER = ServerCallContext()
+
+
+class Script(BaseLlm):
+    """Chooses its turn by the number of its earlier ones. A turn is a text, a response, or a tool with arguments."""
+
+    model: str = "script"
+    turns: list
+
+    async def generate_content_async(self, llm_request, stream=False):
+        done = sum(content.role == "model" for content in llm_request.contents)
+        turn = self.turns[min(done, len(self.turns) - 1)]
+        if callable(turn):
+            turn = await turn()
+
+        if isinstance(turn, tuple):
+            turn = types.Part.from_function_call(name=turn[0], args=turn[1])
+        yield turn if isinstance(turn, LlmResponse) else LlmResponse(content=types.ModelContent(turn))
+
+
+def agent(name, *turns, **options):
+    return Agent(name=name, model=Script(turns=list(turns)), **options)
+
+
+def clerk(tool, **options):
+    return agent("clerk", ("pay", {}), "Paid.", tools=[tool], **options)
+
+
+def boss(**options):
+    return agent("boss", ("clerk", {"request": "Pay"}), "Done.", **options)
+
+
+def task_clerk(tool, *first_turns):
+    return agent("clerk", *first_turns, ("pay", {}), ("finish_task", {"result": "Paid."}), tools=[tool], mode="task")
+
+
+def no_arguments():
+    return {}
+
+
+# In each shape, the tool runs once, and the answer is the second value.
+SHAPES = {
+    "transfer": (
+        lambda tool: agent("boss", ("transfer_to_agent", {"agent_name": "clerk"}), sub_agents=[clerk(tool)]),
+        "Paid.",
+    ),
+    "single turn": (lambda tool: boss(sub_agents=[clerk(tool, mode="single_turn")]), "Done."),
+    "task": (lambda tool: boss(sub_agents=[task_clerk(tool)]), "Done."),
+    "sequence": (lambda tool: SequentialAgent(name="steps", sub_agents=[clerk(tool), agent("last", "Done.")]), "Done."),
+    "parallel": (lambda tool: ParallelAgent(name="both", sub_agents=[clerk(tool)]), "Paid."),
+    "loop": (
+        lambda tool: LoopAgent(name="loop", sub_agents=[clerk(tool), agent("end", ("exit_loop", {}), tools=[exit_loop])]),
+        "Paid.",
+    ),
+    "agent node": (lambda tool: Workflow(name="flow", edges=[("START", clerk(tool))]), "Paid."),
+    "tool node": (lambda tool: Workflow(name="flow", edges=[("START", no_arguments, tool)]), '{"state":"paid"}'),
+    "AgentTool": (lambda tool: boss(tools=[AgentTool(clerk(tool))]), "Done."),
+    "two AgentTools": (
+        lambda tool: agent("top", ("boss", {"request": "Pay"}), "Done.", tools=[AgentTool(SHAPES["AgentTool"][0](tool))]),
+        "Done.",
+    ),
+}
+
+
+class Server:
+    """The adapter around an agent, with one task. `build` gets the tool `pay`."""
+
+    def __init__(self, test, build, *, marked=False, gated=False, crashes=False, result=None):
+        self.payments = 0
+        self.reported_first = True
+        self.crashed = asyncio.Event()
+        self.tasks = InMemoryTaskStore()
+        self.task = None
+
+        async def pay():
+            """Pays."""
+            self.payments += 1
+            self.reported_first &= '"pay"' in json.dumps(MessageToDict(await self.stored_task()))
+            if crashes:
+                await self.crash_once()
+            return result or {"state": "paid"}
+
+        root = build(FunctionTool(safe_to_repeat(pay) if marked else pay, require_confirmation=gated))
+        self.app = App(name="shop", root_agent=root, resumability_config=ResumabilityConfig(is_resumable=True))
+        directory = test.enterContext(tempfile.TemporaryDirectory())
+        self.sessions = ResumableSessionService(f"sqlite+aiosqlite:///{directory}/sessions.db")
+        test.addAsyncCleanup(self.sessions.close)
+
+    def crash_after_event(self, number):
+        append_event = self.sessions.append_event
+        numbers = itertools.count(1)
+
+        async def append_and_crash(session, event):
+            stored = await append_event(session, event)
+            if next(numbers) == number:
+                await self.crash_once()
+            return stored
+
+        self.sessions.append_event = append_and_crash
+
+    async def crash_once(self):
+        if not self.crashed.is_set():
+            self.crashed.set()
+            await asyncio.Event().wait()
+
+    async def stored_task(self):
+        return await self.tasks.get(self.context.task_id, CALLER)
+
+    async def send(self, *parts):
+        """Returns once the task has ended or asks. After a crash, it repeats the message as resume_tasks does."""
+        message = Message(message_id=str(uuid.uuid4()), role=Role.ROLE_USER, parts=parts or [Part(text="Pay")])
+        message.task_id = self.task.id if self.task else ""
+        had_crashed = self.crashed.is_set()
+
+        sending = asyncio.create_task(self._deliver(message))
+        while not sending.done() and self.crashed.is_set() == had_crashed:
+            await asyncio.wait([sending], timeout=0.05)
+        await (sending if sending.done() else self._deliver(self.context.message))
+
+        self.task = await self.stored_task()
+
+    async def _deliver(self, message):
+        server = self
+
+        class Executor(AppExecutor):
+            async def execute(self, context, event_queue):
+                server.context = context
+                await super().execute(context, event_queue)
+
+        executor = Resumable(Executor(self.app, self.sessions), self.tasks)
+        handler = DefaultRequestHandler(executor, self.tasks, AgentCard())
+        await asyncio.wait_for(handler.on_message_send(SendMessageRequest(message=message), CALLER), 60)
+
+    async def reply(self, **response):
+        """Gives each call of the question the same response."""
+        calls = [part.data.struct_value for part in self.task.status.message.parts if part.HasField("data")]
+        replies = [{"id": call["id"], "name": call["name"], "response": response} for call in calls]
+        await self.send(*[Part(data={"struct_value": r}, metadata={"adk_type": "function_response"}) for r in replies])
+
+    @property
+    def outcome(self):
+        """The task's state, its result or else its message, and the number of payments."""
+        parts = self.task.artifacts[-1].parts if self.task.artifacts else self.task.status.message.parts
+        state = TaskState.Name(self.task.status.state).removeprefix("TASK_STATE_")
+        return state, "".join(part.text for part in parts), self.payments
+
+    @property
+    def results(self):
+        """What the task's history shows as the results of pay."""
+        reports = [MessageToDict(p.data) for m in task_messages(self.task) for p in m.parts if p.HasField("data")]
+        results = [report["response"] for report in reports if report["name"] == "pay" and "response" in report]
+        return [json.loads(result) if isinstance(result, str) else result for result in results]
+
+
+class Case(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        asyncio.get_running_loop().set_debug(False)
+
+    def assert_failed(self, server, cause, payments):
+        state, message, paid = server.outcome
+        self.assertEqual((state, paid), ("FAILED", payments), message)
+        self.assertIn(cause, message)
+
+
+class SubAgentTest(Case):
+    async def test_a_call_is_reported_before_it_runs(self):
+        for name, (build, answer) in SHAPES.items():
+            with self.subTest(name):
+                server = Server(self, build)
+
+                await server.send()
+
+                self.assertEqual(server.outcome, ("COMPLETED", answer, 1))
+                self.assertTrue(server.reported_first)
+                self.assertEqual(server.results, [{"state": "paid"}])
+
+    async def test_an_approval_is_passed_up(self):
+        for name, (build, answer) in SHAPES.items():
+            if "AgentTool" in name:
+                continue
+            with self.subTest(name):
+                server = Server(self, build, gated=True)
+                await server.send()
+                self.assertEqual(server.outcome, ("INPUT_REQUIRED", "", 0))
+
+                await server.reply(confirmed=True)
+
+                self.assertEqual(server.outcome, ("COMPLETED", answer, 1))
+
+    async def test_a_crash_repeats_a_marked_call(self):
+        for name, (build, answer) in SHAPES.items():
+            with self.subTest(name):
+                server = Server(self, build, marked=True, crashes=True)
+
+                await server.send()
+
+                self.assertEqual(server.outcome, ("COMPLETED", answer, 2))
+
+    async def test_a_crash_repeats_a_marked_call_after_its_approval(self):
+        for name, (build, answer) in SHAPES.items():
+            if "AgentTool" in name:
+                continue
+            with self.subTest(name):
+                server = Server(self, build, marked=True, gated=True, crashes=True)
+                await server.send()
+
+                await server.reply(confirmed=True)
+
+                self.assertEqual(server.outcome, ("COMPLETED", answer, 2))
+
+    async def test_a_crash_in_a_call_without_the_mark_fails_the_task(self):
+        for name, (build, _) in SHAPES.items():
+            with self.subTest(name):
+                server = Server(self, build, crashes=True)
+
+                await server.send()
+
+                self.assert_failed(server, "isn't marked as safe to repeat", payments=1)
+
+    async def test_an_agent_tool_does_not_repeat_a_call_that_has_returned(self):
+        async def crash():
+            await server.crash_once()
+
+        server = Server(self, lambda tool: boss(tools=[AgentTool(agent("clerk", ("pay", {}), crash, tools=[tool]))]))
+
+        await server.send()
+
+        self.assert_failed(server, "which had called pay", payments=1)
+
+    async def test_an_approval_inside_an_agent_tool_fails_the_task(self):
+        server = Server(self, SHAPES["AgentTool"][0], gated=True)
+
+        await server.send()
+
+        self.assert_failed(server, "Move that agent to sub_agents", payments=0)
+
+    async def test_an_agent_tool_that_hides_its_calls_does_not_run(self):
+        server = Server(self, lambda tool: boss(tools=[AgentTool(clerk(tool), include_plugins=False)]))
+
+        await server.send()
+
+        self.assert_failed(server, "include_plugins", payments=0)
+
+
+class CrashTest(Case):
+    async def test_a_crash_after_any_event_neither_repeats_nor_skips_work(self):
+        for (name, (build, answer)), gated in itertools.product(SHAPES.items(), (False, True)):
+            if gated and "AgentTool" in name:
+                continue
+
+            for number in itertools.count(1):
+                server = Server(self, build, gated=gated)
+                server.crash_after_event(number)
+
+                await server.send()
+                if server.outcome[0] == "INPUT_REQUIRED":
+                    await server.reply(confirmed=True)
+
+                if not server.crashed.is_set():
+                    break
+                with self.subTest(name, gated=gated, event=number):
+                    if "safe to repeat" in server.outcome[1]:
+                        self.assertLessEqual(server.payments, 1)
+                    else:
+                        self.assertEqual(server.outcome, ("COMPLETED", answer, 1))
+
+
+class QuestionTest(Case):
+    async def test_parallel_agents_each_get_their_approval(self):
+        def build(tool):
+            both = ParallelAgent(name="both", sub_agents=[clerk(tool), agent("b", ("pay", {}), "Paid.", tools=[tool])])
+            return SequentialAgent(name="steps", sub_agents=[both, agent("last", "Done.")])
+
+        server = Server(self, build, gated=True)
+        await server.send()
+
+        await server.reply(confirmed=True)
+        await server.reply(confirmed=True)
+
+        self.assertEqual(server.outcome, ("COMPLETED", "Done.", 2))
+
+    async def test_a_long_running_tool_asks_for_its_result(self):
+        def ask():
+            """Asks."""
+
+        tools = [LongRunningFunctionTool(ask)]
+        server = Server(self, lambda tool: agent("clerk", ("ask", {}), ("pay", {}), "Paid.", tools=[*tools, tool]))
+        await server.send()
+        self.assertEqual(server.outcome, ("INPUT_REQUIRED", "", 0))
+
+        await server.reply(result="yes")
+
+        self.assertEqual(server.outcome, ("COMPLETED", "Paid.", 1))
+
+    async def test_a_workflow_asks_for_input(self):
+        def ask():
+            yield RequestInput(message="Which color?")
+
+        def paint(node_input):
+            return {"color": node_input}
+
+        server = Server(self, lambda _: Workflow(name="flow", edges=[("START", ask, paint)]))
+        await server.send()
+
+        await server.reply(result="red")
+
+        self.assertEqual(server.outcome, ("COMPLETED", '{"color":"red"}', 0))
+
+    async def test_a_task_agent_asks_in_words(self):
+        server = Server(self, lambda tool: boss(sub_agents=[task_clerk(tool, "Which invoice?")]))
+        await server.send()
+        self.assertEqual(server.outcome, ("INPUT_REQUIRED", "Which invoice?", 0))
+
+        await server.send(Part(text="17"))
+
+        self.assertEqual(server.outcome, ("COMPLETED", "Done.", 1))
+
+
+class Receipt(pydantic.BaseModel):
+    rate: float
+
+
+@dataclasses.dataclass
+class Row:
+    day: datetime.date
+
+
+class ResultTest(Case):
+    async def test_any_result_becomes_json(self):
+        result = {
+            "amount": decimal.Decimal("1.50"),
+            "id": uuid.UUID(int=0),
+            "model": Receipt(rate=float("nan")),
+            "row": Row(datetime.date(2026, 9, 30)),
+            "rate": float("nan"),
+        }
+        want = {
+            "amount": "1.50",
+            "id": "00000000-0000-0000-0000-000000000000",
+            "model": {"rate": None},
+            "row": {"day": "2026-09-30"},
+            "rate": None,
+        }
+        for name in ("transfer", "AgentTool"):
+            with self.subTest(name):
+                server = Server(self, SHAPES[name][0], result=result)
+
+                await server.send()
+
+                self.assertEqual(server.results, [want])
+
+    async def test_a_model_that_stops_early_fails_the_task(self):
+        half = {"role": "model", "parts": [{"text": "Half"}, {"function_call": {"name": "pay", "args": {}}}]}
+        responses = {
+            "SAFETY": {"candidates": [{"content": half, "finish_reason": "SAFETY"}]},
+            "token limit": {"candidates": [{"content": half, "finish_reason": "MAX_TOKENS"}]},
+            "MALFORMED_FUNCTION_CALL": {"candidates": [{"finish_reason": "MALFORMED_FUNCTION_CALL"}]},
+            "PROHIBITED_CONTENT": {"prompt_feedback": {"block_reason": "PROHIBITED_CONTENT"}},
+        }
+        for cause, response in responses.items():
+            turn = LlmResponse.create(types.GenerateContentResponse(**response))
+            builds = {
+                "alone": lambda tool, turn=turn: agent("clerk", turn, tools=[tool]),
+                "AgentTool": lambda tool, turn=turn: boss(tools=[AgentTool(agent("clerk", turn, tools=[tool]))]),
+            }
+            for name, build in builds.items():
+                with self.subTest(f"{cause}, {name}"):
+                    server = Server(self, build)
+
+                    await server.send()
+
+                    self.assert_failed(server, cause, payments=0)
+
+
+class OpenAITest(Case):
+    def serve(self, finish_reason, **message):
+        def respond(request):
+            self.request = json.loads(request.content)
+            choice = {"index": 0, "finish_reason": finish_reason, "message": {"role": "assistant", **message}}
+            return httpx.Response(200, json={"id": "1", "choices": [choice]})
+
+        client = AsyncOpenAI(api_key="none", http_client=httpx.AsyncClient(transport=httpx.MockTransport(respond)))
+        return Server(self, lambda tool: Agent(name="clerk", model=OpenAIChat(client=client), tools=[tool]))
+
+    async def test_a_filtered_answer_fails_the_task(self):
+        server = self.serve("content_filter", content="Half")
+
+        await server.send()
+
+        self.assert_failed(server, "SAFETY", payments=0)
+
+    async def test_a_refusal_fails_the_task(self):
+        server = self.serve("stop", refusal="I can't help with that.")
+
+        await server.send()
+
+        self.assert_failed(server, "SAFETY", payments=0)
+
+    async def test_a_call_with_broken_arguments_does_not_run(self):
+        call = {"id": "1", "type": "function", "function": {"name": "pay", "arguments": '{"amount": '}}
+        server = self.serve("tool_calls", tool_calls=[call])
+
+        await server.send()
+
+        self.assert_failed(server, "MALFORMED_FUNCTION_CALL", payments=0)
+
+    async def test_a_pdf_is_a_file_and_data_is_text(self):
+        server = self.serve("stop", content="Read.")
+
+        await server.send(Part(data={"struct_value": {"order": 17}}), Part(raw=b"%PDF", media_type="application/pdf"))
+
+        file = {"filename": "attachment.pdf", "file_data": "data:application/pdf;base64,JVBERg=="}
+        want = [{"type": "text", "text": '{"order":17}'}, {"type": "file", "file": file}]
+        self.assertEqual(self.request["messages"][-1]["content"], want)
+
+
+logging.disable()
+warnings.simplefilter("ignore")
+sys.unraisablehook = lambda _: None  # the frozen runs never end
+unittest.main(warnings="ignore")
