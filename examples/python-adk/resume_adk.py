@@ -36,7 +36,7 @@ from google.protobuf.json_format import MessageToJson
 
 from resume import describe_error, tool_reports
 from resume_adk_calls import CallWatcher, Run, as_json, current_run, reports_all_work
-from resume_adk_session import ResumableSessionService, last_open_question, open_calls
+from resume_adk_session import ResumableSessionService, open_calls, open_questions
 
 __all__ = ["AppExecutor", "ResumableSessionService", "reports_all_work"]
 
@@ -135,17 +135,24 @@ class _ResumingRunner(Runner):
             stored.append(question)
 
         if stored:
-            run.interrupted = {call.id: call.name for call in open_calls(_invocation(session, stored))}
+            invocation = _invocation(session, stored)
+            run.interrupted = {call.id: call.name for call in open_calls(invocation)}
+            is_waiting = bool(open_questions(invocation)) and not run.interrupted
             request.update(invocation_id=stored[0].invocation_id, new_message=None)
+        else:
+            tag = request["run_config"].custom_metadata
+            is_waiting = await self.session_service.hold_reply(session, request["new_message"], tag)
 
         # The first event is the message. The others may have a result or a question that didn't reach the task.
         for event in stored[1:]:
             if not any(call.id in run.interrupted for call in event.get_function_calls()):
                 yield event
 
-        async with aclosing(super().run_async(**request)) as events:
-            async for event in events:
-                yield event
+        # When a SequentialAgent of ADK 2.17 resumes, it skips a step that still waits for a reply.
+        if not is_waiting:
+            async with aclosing(super().run_async(**request)) as events:
+                async for event in events:
+                    yield event
 
         session, stored = await self._load(request)
         if ending := _ending(run, _invocation(session, stored), stored):
@@ -171,33 +178,42 @@ def _ending(run: Run, invocation: list[Event], stored: list[Event]) -> Event | N
         run.fail(run.failure)
 
     # Parallel agents can each have a question. ADK 2.17 shows only the last, and applies a reply to only one agent.
-    if question := last_open_question(invocation):
+    if questions := open_questions(invocation):
         asked = [event.long_running_tool_ids for event in stored if event.long_running_tool_ids]
-        return None if asked[-1:] == [question.long_running_tool_ids] else question
+        return None if asked[-1:] == [questions[-1].long_running_tool_ids] else questions[-1]
 
-    answer = next((event for event in reversed(stored) if _text(event) or event.output is not None), None)
+    answer = next((event for event in reversed(stored) if _is_message(event) or event.output is not None), None)
     unfinished = {call.id: call.name for call in open_calls(invocation)} | run.hidden
-    if answer and _text(answer) and answer.isolation_scope in unfinished:  # a sub-agent with mode="task" asks in words
+
+    # A sub-agent with mode="task" asks in words, while the call that has started it stays open.
+    if answer and _is_message(answer) and answer.isolation_scope in unfinished:
         return Event(author=answer.author, content=answer.content, custom_metadata={ASKS: True})
     if unfinished:
         names = " and ".join(sorted(set(unfinished.values())))
         run.fail(f"The agent stopped without the result of {names}. Check whether that work was done.")
 
-    last = next((event for event in reversed(stored) if event.content), None)
-    if answer is None or (answer is last and _text(answer)):
-        return None
+    return _result(answer, stored) if answer else None
 
-    # ADK 2.17 would take the last content as the result, even that of exit_loop, and drop the output of a node.
-    output = _text(answer) if answer.output is None else answer.output
-    text = output if isinstance(output, str) else as_json(output)
+
+def _result(answer: Event, stored: list[Event]) -> Event | None:
+    """ADK 2.17 takes the last content as the result, even that of exit_loop, and drops the output of a node."""
+    last = next(event for event in reversed(stored) if event.content)
+    if answer is last and _is_message(answer):
+        return None
+    if answer.output is None:
+        return Event(author=answer.author, content=answer.content)
+
+    text = answer.output if isinstance(answer.output, str) else as_json(answer.output)
     return Event(author=answer.author, content=types.ModelContent(text))
 
 
-def _text(event: Event) -> str:
-    """Returns what an agent says in an event, unless it goes on to call a tool."""
+def _is_message(event: Event) -> bool:
+    """Returns True if an agent gives a text or a file, and doesn't go on to call a tool."""
     if event.author == "user" or not event.content or event.get_function_calls():
-        return ""
-    return "".join(part.text for part in event.content.parts or [] if part.text and not part.thought)
+        return False
+
+    parts = [part for part in event.content.parts or [] if not part.thought]
+    return any(part.text or part.inline_data or part.file_data for part in parts)
 
 
 def _without_error_text(event: Event) -> Event:

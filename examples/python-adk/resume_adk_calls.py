@@ -158,7 +158,7 @@ def _call_id(context: ToolContext) -> str:
 
 async def _check_repetition(run: Run, tool: BaseTool, call_id: str) -> None:
     """Fails the run if a call would repeat work that isn't marked as safe to repeat."""
-    own_reports = [report for _, report in run.earlier_reports if report["id"] == call_id]
+    own_reports = [report for _, report in run.earlier_reports if report.get("id") == call_id]
     has_node_run = bool(own_reports) and own_reports[-1].get("response") != as_json(PLACEHOLDER)
     if not has_node_run and tool.name not in run.interrupted.values():
         return
@@ -176,7 +176,7 @@ async def _check_repetition(run: Run, tool: BaseTool, call_id: str) -> None:
 
     # This report stands for the interrupted run. It has no id, because the next result must not close it.
     was_interrupted = run.interrupted.pop(call_id, None)
-    if was_interrupted and not isinstance(tool, AgentTool) and tool.name not in STEPS:
+    if was_interrupted and not isinstance(tool, AgentTool) and not _is_step(tool):
         await run.report("tool_call", {"id": "", "name": tool.name})
 
 
@@ -185,7 +185,12 @@ def _is_repeatable(tool: BaseTool) -> bool:
         return True
     if isinstance(tool, AgentTool):  # its calls count one by one, unless it is a remote or a custom agent
         return _is_built_in(tool.agent)
-    return tool.name in STEPS
+    return _is_step(tool)
+
+
+def _is_step(tool: BaseTool) -> bool:
+    """Checks the module too, because your own tool may have the name of one of ADK's."""
+    return tool.name in STEPS and getattr(tool, "func", tool).__module__.startswith("google.adk.")
 
 
 def _is_built_in(agent: BaseAgent) -> bool:

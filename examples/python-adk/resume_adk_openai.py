@@ -20,6 +20,7 @@ class OpenAIChat(OpenAILlm):
     """Corrects OpenAILlm of ADK 2.17.
 
     That class sends every file as an image, drops a refusal, and runs a call without arguments if they aren't JSON.
+    This one never streams, because it checks each response as a whole.
     """
 
     @cached_property

@@ -10,7 +10,7 @@ from google.adk.agents import InvocationContext, LlmAgent
 from google.adk.flows.llm_flows.functions import generate_request_confirmation_event
 from google.adk.sessions import DatabaseSessionService, Session
 from google.adk.tools.tool_confirmation import ToolConfirmation
-from google.genai.types import FunctionCall, FunctionResponse, ModelContent, Part
+from google.genai.types import Content, FunctionCall, FunctionResponse, ModelContent, Part
 
 CONFIRMATION = "adk_request_confirmation"  # the function with which ADK asks for an approval
 SIGN_IN = "adk_request_credential"  # the function with which ADK asks for a sign-in
@@ -32,6 +32,25 @@ class ResumableSessionService(DatabaseSessionService):
         stored = await super().append_event(session, event)
         _move_open_call_to_end(session.events)
         return stored
+
+    async def hold_reply(self, session: Session, reply: Content, metadata: dict) -> bool:
+        """Stores a reply and returns True if a parallel agent still waits for its own. They then continue together."""
+        ids = {part.function_response.id for part in reply.parts if part.function_response}
+        questions = open_questions(session.events)
+        asked = next((question for question in questions if question.long_running_tool_ids & ids), None)
+        if asked is None:
+            return False
+
+        branches = {question.branch for question in questions if question.invocation_id == asked.invocation_id}
+        if len(branches) == 1:
+            return False
+
+        event = Event(author="user", content=reply, custom_metadata=metadata)
+        event.invocation_id = asked.invocation_id
+        event.branch = asked.branch
+        event.isolation_scope = asked.isolation_scope
+        await self.append_event(session, event)
+        return True
 
     async def store_missing_question(self, session: Session, events: Sequence[Event]) -> Event | None:
         """With parallel calls, ADK 2.17 stores that one needs approval before it asks, and doesn't ask on resuming."""
@@ -99,8 +118,12 @@ def open_calls(events: Sequence[Event]) -> list[FunctionCall]:
     return list(unfinished.values())
 
 
-def last_open_question(events: Sequence[Event]) -> Event | None:
-    """Returns the calls of one event that wait for a reply: approvals, inputs, sign-ins and long-running tools."""
+def open_questions(events: Sequence[Event]) -> list[Event]:
+    """Returns the events that wait for a reply, each with only the calls that wait.
+
+    These are requests for an approval, an input or a sign-in, and the calls of long-running tools.
+    """
+    questions = []
     answered = set()
 
     for event in reversed(events):
@@ -109,9 +132,11 @@ def last_open_question(events: Sequence[Event]) -> Event | None:
 
         if waiting := (event.long_running_tool_ids or set()) - answered:
             parts = [Part(function_call=call) for call in event.get_function_calls() if call.id in waiting]
-            return Event(author=event.author, content=ModelContent(parts), long_running_tool_ids=waiting)
+            question = event.model_copy(update={"content": ModelContent(parts), "long_running_tool_ids": waiting})
+            questions.insert(0, question)
+            answered |= waiting
 
-    return None
+    return questions
 
 
 def _held_call_id(question: FunctionCall) -> str | None:

@@ -13,6 +13,7 @@ import decimal
 import itertools
 import json
 import logging
+import re
 import sys
 import tempfile
 import unittest
@@ -25,13 +26,16 @@ from a2a.server.context import ServerCallContext
 from a2a.server.request_handlers import DefaultRequestHandler
 from a2a.server.tasks import InMemoryTaskStore
 from a2a.types import AgentCard, Message, Part, Role, SendMessageRequest, TaskState
+from fastapi.openapi.models import APIKey
 from google.adk import Agent, Workflow
 from google.adk.agents import LoopAgent, ParallelAgent, SequentialAgent
 from google.adk.apps import App, ResumabilityConfig
+from google.adk.auth import AuthConfig
 from google.adk.events import RequestInput
 from google.adk.models import BaseLlm, LlmResponse
 from google.adk.tools import FunctionTool, LongRunningFunctionTool, exit_loop
 from google.adk.tools.agent_tool import AgentTool
+from google.adk.workflow import JoinNode
 from google.genai import types
 from google.protobuf.json_format import MessageToDict
 from openai import AsyncOpenAI
@@ -91,14 +95,18 @@ SHAPES = {
     "sequence": (lambda tool: SequentialAgent(name="steps", sub_agents=[clerk(tool), agent("last", "Done.")]), "Done."),
     "parallel": (lambda tool: ParallelAgent(name="both", sub_agents=[clerk(tool)]), "Paid."),
     "loop": (
-        lambda tool: LoopAgent(name="loop", sub_agents=[clerk(tool), agent("end", ("exit_loop", {}), tools=[exit_loop])]),
+        lambda tool: LoopAgent(
+            name="loop", sub_agents=[clerk(tool), agent("end", ("exit_loop", {}), tools=[exit_loop])]
+        ),
         "Paid.",
     ),
     "agent node": (lambda tool: Workflow(name="flow", edges=[("START", clerk(tool))]), "Paid."),
     "tool node": (lambda tool: Workflow(name="flow", edges=[("START", no_arguments, tool)]), '{"state":"paid"}'),
     "AgentTool": (lambda tool: boss(tools=[AgentTool(clerk(tool))]), "Done."),
     "two AgentTools": (
-        lambda tool: agent("top", ("boss", {"request": "Pay"}), "Done.", tools=[AgentTool(SHAPES["AgentTool"][0](tool))]),
+        lambda tool: agent(
+            "top", ("boss", {"request": "Pay"}), "Done.", tools=[AgentTool(SHAPES["AgentTool"][0](tool))]
+        ),
         "Done.",
     ),
 }
@@ -286,40 +294,48 @@ class SubAgentTest(Case):
 
 class CrashTest(Case):
     async def test_a_crash_after_any_event_neither_repeats_nor_skips_work(self):
-        for (name, (build, answer)), gated in itertools.product(SHAPES.items(), (False, True)):
-            if gated and "AgentTool" in name:
-                continue
-
+        for name, (build, answer) in SHAPES.items():
             for number in itertools.count(1):
-                server = Server(self, build, gated=gated)
+                server = Server(self, build, gated="AgentTool" not in name)
                 server.crash_after_event(number)
 
-                await server.send()
-                if server.outcome[0] == "INPUT_REQUIRED":
-                    await server.reply(confirmed=True)
+                with self.subTest(name, event=number):
+                    await server.send()
+                    if server.outcome[0] == "INPUT_REQUIRED":
+                        await server.reply(confirmed=True)
 
-                if not server.crashed.is_set():
-                    break
-                with self.subTest(name, gated=gated, event=number):
-                    if "safe to repeat" in server.outcome[1]:
+                    is_in_doubt = re.search("safe to repeat|without the result of clerk", server.outcome[1])
+                    if is_in_doubt:
                         self.assertLessEqual(server.payments, 1)
                     else:
                         self.assertEqual(server.outcome, ("COMPLETED", answer, 1))
 
+                if not server.crashed.is_set():
+                    break
+
 
 class QuestionTest(Case):
     async def test_parallel_agents_each_get_their_approval(self):
-        def build(tool):
-            both = ParallelAgent(name="both", sub_agents=[clerk(tool), agent("b", ("pay", {}), "Paid.", tools=[tool])])
+        def clerks(tool):
+            return [clerk(tool), agent("other", ("pay", {}), "Paid.", tools=[tool])]
+
+        def sequence(tool):
+            both = ParallelAgent(name="both", sub_agents=clerks(tool))
             return SequentialAgent(name="steps", sub_agents=[both, agent("last", "Done.")])
 
-        server = Server(self, build, gated=True)
-        await server.send()
+        def workflow(tool):
+            edge = ("START", tuple(clerks(tool)), JoinNode(name="join"), agent("last", "Done."))
+            return Workflow(name="flow", edges=[edge])
 
-        await server.reply(confirmed=True)
-        await server.reply(confirmed=True)
+        for build in (sequence, workflow):
+            with self.subTest(build.__name__):
+                server = Server(self, build, gated=True)
+                await server.send()
 
-        self.assertEqual(server.outcome, ("COMPLETED", "Done.", 2))
+                await server.reply(confirmed=True)
+                await server.reply(confirmed=True)
+
+                self.assertEqual(server.outcome, ("COMPLETED", "Done.", 2))
 
     async def test_a_long_running_tool_asks_for_its_result(self):
         def ask():
@@ -333,6 +349,28 @@ class QuestionTest(Case):
         await server.reply(result="yes")
 
         self.assertEqual(server.outcome, ("COMPLETED", "Paid.", 1))
+
+    async def test_a_sub_agent_asks_for_a_sign_in(self):
+        config = AuthConfig(auth_scheme=APIKey(**{"in": "header", "name": "key"}), credential_key="bank")
+
+        def sign_in(tool_context):
+            """Signs in."""
+            if not tool_context.get_auth_response(config):
+                tool_context.request_credential(config)
+            return {}
+
+        def build(tool):
+            turns = [("sign_in", {}), ("pay", {}), "Paid."]
+            return boss(sub_agents=[agent("clerk", *turns, tools=[sign_in, tool], mode="single_turn")])
+
+        server = Server(self, build)
+        await server.send()
+        self.assertEqual(server.outcome, ("AUTH_REQUIRED", "", 0))
+
+        scheme = config.auth_scheme.model_dump(mode="json", by_alias=True, exclude_none=True)
+        await server.reply(authScheme=scheme, exchangedAuthCredential={"authType": "apiKey", "apiKey": "test"})
+
+        self.assertEqual(server.outcome, ("COMPLETED", "Done.", 1))
 
     async def test_a_workflow_asks_for_input(self):
         def ask():

@@ -6,6 +6,7 @@
 import unittest
 
 from google.adk import Agent, Workflow
+from google.adk.agents import BaseAgent
 from google.adk.apps import App
 from google.adk.code_executors import BuiltInCodeExecutor
 from google.adk.plugins import LoggingPlugin
@@ -29,6 +30,10 @@ class ReportedWorkTest(unittest.TestCase):
         self.assertTrue(reports_all_work(app_with(tools=[pay])))
         self.assertTrue(reports_all_work(app_with(tools=[FunctionTool(pay, require_confirmation=True)])))
 
+    def test_sub_agents_with_function_tools_report_all_work(self):
+        self.assertTrue(reports_all_work(app_with(sub_agents=[Agent(name="clerk", tools=[pay])])))
+        self.assertTrue(reports_all_work(app_with(tools=[AgentTool(Agent(name="clerk", tools=[pay]))])))
+
     def test_any_other_code_can_work_without_a_report(self):
         apps = {
             "a workflow": App(name="shop", root_agent=Workflow(name="flow", edges=[("START", pay)])),
@@ -38,8 +43,8 @@ class ReportedWorkTest(unittest.TestCase):
             "an instruction provider": app_with(instruction=lambda context: pay()),
             "a code executor": app_with(code_executor=BuiltInCodeExecutor()),
             "a built-in tool": app_with(tools=[google_search]),
-            "a sub-agent": app_with(sub_agents=[Agent(name="clerk")]),
-            "an agent as a tool": app_with(tools=[AgentTool(Agent(name="clerk"))]),
+            "a sub-agent's built-in tool": app_with(sub_agents=[Agent(name="clerk", tools=[google_search])]),
+            "a custom agent as a tool": app_with(tools=[AgentTool(BaseAgent(name="clerk"))]),
         }
         for name, app in apps.items():
             with self.subTest(name):
