@@ -7,6 +7,7 @@ A crash freezes the run. A new server then resumes the task from the same stores
 """
 
 import asyncio
+import copy
 import dataclasses
 import datetime
 import decimal
@@ -177,8 +178,16 @@ class Server:
                 server.context = context
                 await super().execute(context, event_queue)
 
-        executor = Resumable(Executor(self.app, self.sessions), self.tasks)
-        handler = DefaultRequestHandler(executor, self.tasks, AgentCard())
+        async def save_unless_crashed(task, context):
+            if self.crashed.is_set() != had_crashed:
+                await asyncio.Event().wait()
+            await self.tasks.save(task, context)
+
+        had_crashed = self.crashed.is_set()
+        tasks = copy.copy(self.tasks)
+        tasks.save = save_unless_crashed
+
+        handler = DefaultRequestHandler(Resumable(Executor(self.app, self.sessions), tasks), tasks, AgentCard())
         await asyncio.wait_for(handler.on_message_send(SendMessageRequest(message=message), CALLER), 60)
 
     async def reply(self, **response):
