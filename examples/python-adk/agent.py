@@ -92,6 +92,7 @@ async def main() -> None:
     DATA.mkdir(parents=True, exist_ok=True)
 
     card = await AgentCardBuilder(agent=agent, rpc_url=f"{PUBLIC_URL}/a2a").build()
+    card.default_input_modes.append("application/pdf")
     if reports_all_work(app):
         card.capabilities.extensions.append(REPORTED_WORK)
 
