@@ -34,7 +34,7 @@ func TestPythonADKSupervisor(t *testing.T) {
 	cases := map[string]func(*settlement){
 		"a sub-agent's approved call resumes after a kill": func(s *settlement) {
 			s.shop.disrupt(refundDeskPath, 1, neverRespond)
-			s.startSupervisor("single_turn")
+			s.startADKSupervisor("single_turn")
 			s.reply("desk", "approve")
 
 			s.killWhen("the refund", func() bool { return s.shop.callsTo(refundDeskPath) > 0 })
@@ -44,7 +44,7 @@ func TestPythonADKSupervisor(t *testing.T) {
 		},
 		"a sub-agent doesn't repeat a call that has returned": func(s *settlement) {
 			s.model.heldCall.Store(2)
-			s.startSupervisor("single_turn")
+			s.startADKSupervisor("single_turn")
 
 			s.killWhen("the second model call", func() bool { return s.model.calls.Load() >= 2 })
 			s.reply("desk", "approve")
@@ -55,7 +55,7 @@ func TestPythonADKSupervisor(t *testing.T) {
 		"a kill inside an AgentTool leaves a call without the mark in doubt": func(s *settlement) {
 			s.t.Setenv("UNMARKED", "true")
 			s.shop.disrupt(shipLampPath, 1, neverRespond)
-			s.startSupervisor("tool")
+			s.startADKSupervisor("tool")
 
 			s.killWhen("the shipment", func() bool { return s.shop.callsTo(shipLampPath) > 0 })
 
@@ -68,7 +68,7 @@ func TestPythonADKSupervisor(t *testing.T) {
 			assert.Same(s.t, "ship calls", s.shop.callsTo(shipLampPath), 1)
 		},
 		"an approval inside an AgentTool fails the job, which shows the earlier work": func(s *settlement) {
-			s.startSupervisor("tool")
+			s.startADKSupervisor("tool")
 
 			d := s.AwaitPhase("settle", v1alpha1.PhaseFailed)
 			assert.Same(s.t, "reason", d.Status.Reason(), v1alpha1.ReasonFailedAfterWork)
@@ -82,8 +82,8 @@ func TestPythonADKSupervisor(t *testing.T) {
 	}
 }
 
-// startSupervisor sets the shape in the test's environment, so that it also holds after a restart.
-func (s *settlement) startSupervisor(shape string) {
+// startADKSupervisor sets the shape in the test's environment, so that it also holds after a restart.
+func (s *settlement) startADKSupervisor(shape string) {
 	s.t.Helper()
 
 	s.t.Setenv("SUPERVISOR", shape)
