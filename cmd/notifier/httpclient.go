@@ -9,6 +9,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 )
 
 // maxResponseBytes limits how much of a response is searched for a refusal.
@@ -50,7 +52,7 @@ func newRefusal(response *http.Response, body []byte) error {
 	}
 
 	err := fmt.Errorf("the receiver refused it with HTTP %d: %.1000s", response.StatusCode, body)
-	delay := parseRetryAfter(response.Header.Get("Retry-After"), time.Now())
+	delay := backoff.ParseRetryAfter(response.Header, time.Now())
 	if delay <= 0 {
 		return err
 	}

@@ -5,16 +5,10 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
-	"strconv"
 	"sync"
 	"time"
 )
-
-// maxRetryAfter caps the delay that a service can request, so that a mistake there can't stop notifications for days.
-const maxRetryAfter = 15 * time.Minute
 
 // retryAfterError is a refusal with a Retry-After header.
 type retryAfterError struct {
@@ -24,20 +18,6 @@ type retryAfterError struct {
 
 func (e *retryAfterError) Error() string {
 	return fmt.Sprintf("the service is paused for %s, because %v", e.delay.Round(time.Second), e.refusal)
-}
-
-// parseRetryAfter parses a date or a number of seconds (RFC 9110, section 10.2.3). It returns 0 for any other value.
-func parseRetryAfter(value string, now time.Time) time.Duration {
-	if date, err := http.ParseTime(value); err == nil {
-		return min(max(date.Sub(now), 0), maxRetryAfter)
-	}
-
-	const bitSize = 31 // keeps the Duration from overflowing
-	seconds, err := strconv.ParseUint(value, 10, bitSize)
-	if errors.Is(err, strconv.ErrRange) {
-		return maxRetryAfter
-	}
-	return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 }
 
 // pause holds back all notifications of a service, because a rate limit usually applies to its token or its URL.

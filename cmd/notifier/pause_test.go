@@ -13,32 +13,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-)
 
-func TestParseRetryAfter(t *testing.T) {
-	now := time.Date(2026, time.September, 30, 12, 0, 0, 0, time.UTC)
-	tests := map[string]struct {
-		value string
-		want  time.Duration
-	}{
-		"reads seconds":                {value: "120", want: 2 * time.Minute},
-		"reads a date":                 {value: "Wed, 30 Sep 2026 12:01:30 GMT", want: 90 * time.Second},
-		"caps seconds":                 {value: "86400", want: maxRetryAfter},
-		"caps a number that overflows": {value: "99999999999999999999", want: maxRetryAfter},
-		"caps a date":                  {value: "Fri, 31 Dec 9999 23:59:59 GMT", want: maxRetryAfter},
-		"ignores a past date":          {value: "Wed, 30 Sep 2026 11:00:00 GMT"},
-		"ignores a negative number":    {value: "-1"},
-		"ignores other text":           {value: "soon"},
-		"ignores a missing header":     {},
-	}
-	for name, tc := range tests {
-		t.Run(name, func(t *testing.T) {
-			if got := parseRetryAfter(tc.value, now); got != tc.want {
-				t.Errorf("parseRetryAfter(%q) = %s, want %s", tc.value, got, tc.want)
-			}
-		})
-	}
-}
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
+)
 
 func TestPauseLastsUntilTheLatestRequestedTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -58,7 +35,7 @@ func TestPauseLastsUntilTheLatestRequestedTime(t *testing.T) {
 
 func TestPauseDoesNotDelayShutdown(t *testing.T) {
 	var p pause
-	p.extend(maxRetryAfter)
+	p.extend(backoff.MaxRetryAfter)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 

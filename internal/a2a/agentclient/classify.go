@@ -15,6 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
@@ -49,7 +50,7 @@ func classifyResponse(req *request, resp response, now time.Time) (gjson.Result,
 		Code:          code,
 		HTTPStatus:    resp.status,
 		Detail:        failureDetail(req, resp, body, outcome),
-		RetryAfter:    max(parseRetryAfter(resp.header, now), body.retryDelay),
+		RetryAfter:    max(backoff.ParseRetryAfter(resp.header, now), body.retryDelay),
 		ErrorReturned: resp.status >= http.StatusBadRequest || body.err != nil,
 		Unconfirmed:   needsConfirmation(req, resp, body, outcome),
 	}
@@ -205,31 +206,4 @@ func isRefusalStatus(status int) bool {
 func statusName(status int) wire.Code {
 	text := cmp.Or(http.StatusText(status), "HTTPStatus"+strconv.Itoa(status))
 	return strings.NewReplacer(" ", "", "-", "", "'", "").Replace(text)
-}
-
-// maxRetryAfter caps the delay that an agent can request, so that a mistake there can't stop deliveries for days.
-const maxRetryAfter = 15 * time.Minute
-
-// parseRetryAfter parses the Retry-After header (RFC 9110, section 10.2.3), which holds a date or a number of seconds.
-// It returns 0 if the header is missing or malformed.
-func parseRetryAfter(header http.Header, now time.Time) time.Duration {
-	value := strings.TrimSpace(header.Get("Retry-After"))
-	if date, err := http.ParseTime(value); err == nil {
-		return clampRetryAfter(date.Sub(now))
-	}
-
-	const bitSize = 31 // keeps the Duration from overflowing
-	seconds, err := strconv.ParseUint(value, 10, bitSize)
-	if errors.Is(err, strconv.ErrRange) {
-		return maxRetryAfter
-	}
-	if err != nil {
-		return 0
-	}
-
-	return clampRetryAfter(time.Duration(seconds) * time.Second)
-}
-
-func clampRetryAfter(delay time.Duration) time.Duration {
-	return min(max(delay, 0), maxRetryAfter)
 }

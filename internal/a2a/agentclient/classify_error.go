@@ -15,6 +15,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 )
 
 // JSON-RPC error codes that are also needed outside protocolErrors.
@@ -249,7 +250,7 @@ func (d *errorDetails) addOne(detail decode.Object) {
 	milliseconds := cmp.Or(metadata.Get("retryAfterMs").String(), detail.Get("retryAfterMs").String())
 	delayText := cmp.Or(detail.Text("retryDelay"), milliseconds+"ms")
 	if delay, err := time.ParseDuration(delayText); err == nil {
-		d.retryDelay = clampRetryAfter(delay)
+		d.retryDelay = backoff.ClampRetryAfter(delay)
 		d.temporary = true
 	}
 
