@@ -45,17 +45,14 @@ func messagePreview(message Object, maxBytes int) string {
 }
 
 // describeStep names the tool of an intermediate step, whose data may be confidential. It returns "" for a thought.
+//
+// It doesn't say that the tool runs or has run. A call may wait for an approval, and frameworks report that wait, and a
+// rejection, as the call's result.
 func describeStep(kind wire.PartKind, data gjson.Result) string {
-	tool := cmp.Or(decodeName(data.Get("name")), "a tool")
-
-	switch kind {
-	case wire.PartToolCall:
-		return "calling " + tool
-	case wire.PartToolResult:
-		return "called " + tool
-	default:
+	if kind != wire.PartToolCall && kind != wire.PartToolResult {
 		return ""
 	}
+	return "requested " + cmp.Or(decodeName(data.Get("name")), "a tool")
 }
 
 // joinedPreview returns an excerpt of a text that the agent may have streamed in fragments.

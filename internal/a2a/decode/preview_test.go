@@ -22,12 +22,12 @@ func TestAPreviewNamesAToolAndNotItsData(t *testing.T) {
 		"a call is named": {
 			state: "working",
 			part:  call,
-			want:  "calling refund",
+			want:  "requested refund",
 		},
-		"a result is named": {
+		"a result, which may be a rejection, doesn't say that the tool has run": {
 			state: "working",
 			part:  result,
-			want:  "called refund",
+			want:  "requested refund",
 		},
 		"a call that is the question shows in full": {
 			state: "input-required",
