@@ -54,6 +54,18 @@ func BusyAgents(all []*v1alpha1.Delegation, now time.Time) sets.Set[types.Namesp
 	return busy
 }
 
+// taskCallTimeout is agentpool.TaskCallTimeout, the longest that the manager waits for a poll or a cancel request.
+const taskCallTimeout = 30 * time.Second
+
+// CallAllowance returns how long a slow agent can keep the manager from reporting an edit of d, such as a cancellation.
+// The manager writes the status only after its call for d has ended.
+func CallAllowance(d *v1alpha1.Delegation) time.Duration {
+	if !d.Spec.Attempted {
+		return 0
+	}
+	return taskCallTimeout
+}
+
 // JobsAhead returns, for each queued job, how many jobs of its namespace are ahead of it in the agent's queue. A new
 // job counts only if its agent is busy.
 func JobsAhead(all []*v1alpha1.Delegation, now time.Time) map[*v1alpha1.Delegation]int {
