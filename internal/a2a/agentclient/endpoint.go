@@ -37,8 +37,6 @@ type versionedBinding struct {
 	version string
 }
 
-// supportedProtocols is in order of preference. JSONRPC comes first because most agents implement it, and A2A 0.3
-// comes last because it lacks ListTasks.
 var supportedProtocols = []versionedBinding{
 	{bindingJSONRPC, wire.CurrentVersion},
 	{bindingREST, wire.CurrentVersion},
@@ -69,8 +67,28 @@ func SelectInterface(card *Card, ra *v1alpha1.RemoteAgent) (v1alpha1.AgentInterf
 		return v1alpha1.AgentInterface{}, noUsableInterfaceError(problems)
 	}
 
-	byRank := func(a, b v1alpha1.AgentInterface) int { return protocolRank(a) - protocolRank(b) }
-	return slices.MinFunc(usable, byRank), nil
+	return preferredInterface(usable, ra.Status.Endpoint), nil
+}
+
+// preferredInterface returns the first of a card's usable interfaces (A2A 1.0, section 8.3.2), with two exceptions.
+// A2A 0.3 comes last, because it lacks ListTasks. And the endpoint in use, which may be nil, stays for as long as the
+// card lists it, because journals and receipts would take another one for a move of the agent.
+func preferredInterface(usable []v1alpha1.AgentInterface, inUse *v1alpha1.AgentInterface) v1alpha1.AgentInterface {
+	if slices.ContainsFunc(usable, usesCurrentVersion) {
+		usable = slices.DeleteFunc(usable, func(iface v1alpha1.AgentInterface) bool { return !usesCurrentVersion(iface) })
+	}
+
+	for _, iface := range usable {
+		if inUse != nil && isSameEndpoint(iface, *inUse) {
+			return iface
+		}
+	}
+	return usable[0]
+}
+
+// isSameEndpoint compares what journals and receipts record of an endpoint, which is all but its version.
+func isSameEndpoint(a, b v1alpha1.AgentInterface) bool {
+	return a.URL == b.URL && a.ProtocolBinding == b.ProtocolBinding && a.Tenant == b.Tenant
 }
 
 // usableInterface normalizes an advertised interface, or returns the reason why the RemoteAgent can't use it.
@@ -162,11 +180,6 @@ func usesCredentials(ra *v1alpha1.RemoteAgent) bool {
 	return slices.ContainsFunc(ra.Spec.Headers, func(h v1alpha1.Header) bool { return h.SecretRef != nil })
 }
 
-// protocolRank returns the index of a normalized interface in supportedProtocols, or -1 if it is unsupported.
-func protocolRank(iface v1alpha1.AgentInterface) int {
-	return slices.Index(supportedProtocols, versionedBinding{iface.ProtocolBinding, iface.ProtocolVersion})
-}
-
 func noUsableInterfaceError(problems []string) error {
 	reasons := cmp.Or(strings.Join(problems, "; "), "the card lists none")
 
@@ -251,7 +264,7 @@ func normalizeInterface(iface v1alpha1.AgentInterface, cardURL *url.URL) (v1alph
 
 func validateInterface(iface v1alpha1.AgentInterface) error {
 	switch {
-	case protocolRank(iface) < 0:
+	case !slices.Contains(supportedProtocols, versionedBinding{iface.ProtocolBinding, iface.ProtocolVersion}):
 		return errors.New("the operator speaks JSONRPC, HTTP+JSON and GRPC of version 1.x, and JSONRPC of 0.x")
 	case iface.Tenant != "" && iface.ProtocolVersion == wire.LegacyVersion:
 		return errors.New("A2A 0.3 has no tenants")

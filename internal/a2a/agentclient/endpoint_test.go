@@ -288,19 +288,44 @@ func TestSelectInterfacePrefersProtocols(t *testing.T) {
 
 	tests := map[string]struct {
 		offered []v1alpha1.AgentInterface
+		inUse   *v1alpha1.AgentInterface
 		want    v1alpha1.AgentInterface
 	}{
-		"JSON-RPC comes first":   {offered: []v1alpha1.AgentInterface{legacy, gRPC, rest, jsonRPC}, want: jsonRPC},
-		"HTTP+JSON comes second": {offered: []v1alpha1.AgentInterface{gRPC, legacy, rest}, want: rest},
-		"gRPC comes third":       {offered: []v1alpha1.AgentInterface{legacy, gRPC}, want: gRPC},
-		"A2A 0.3 comes last":     {offered: []v1alpha1.AgentInterface{unknown, legacy}, want: legacy},
+		"the first supported interface wins": {
+			offered: []v1alpha1.AgentInterface{unknown, gRPC, rest, jsonRPC},
+			want:    gRPC,
+		},
+		"A2A 0.3 comes last": {
+			offered: []v1alpha1.AgentInterface{legacy, rest, jsonRPC},
+			want:    rest,
+		},
+		"A2A 0.3 is used if nothing else is supported": {
+			offered: []v1alpha1.AgentInterface{unknown, legacy},
+			want:    legacy,
+		},
+		"the endpoint in use stays": {
+			offered: []v1alpha1.AgentInterface{rest, jsonRPC},
+			inUse:   &jsonRPC,
+			want:    jsonRPC,
+		},
+		"the endpoint in use stays when it gains A2A 1.0": {
+			offered: []v1alpha1.AgentInterface{legacy, rest, jsonRPC},
+			inUse:   &legacy,
+			want:    jsonRPC,
+		},
+		"an endpoint that the card has dropped is replaced": {
+			offered: []v1alpha1.AgentInterface{rest, gRPC},
+			inUse:   &jsonRPC,
+			want:    rest,
+		},
 	}
 
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			card := cardWithInterfaces(t, endpoint+"/card.json", tc.offered...)
+			agent := &v1alpha1.RemoteAgent{Status: v1alpha1.RemoteAgentStatus{Endpoint: tc.inUse}}
 
-			checkSelects(t, card, &v1alpha1.RemoteAgent{}, tc.want)
+			checkSelects(t, card, agent, tc.want)
 		})
 	}
 }
