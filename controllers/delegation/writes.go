@@ -247,19 +247,18 @@ func (r *Reconciler) reloadAfterUpdate(ctx context.Context, rc *reconciliation, 
 	return nil
 }
 
-// syncPushConfig stops the push notifications of a task that has ended, and asks for those of a task that a lookup or
-// a receipt has led to.
+// syncPushConfig asks for push notifications about a task that has just been bound, and stops them when it ends.
 func (rc *reconciliation) syncPushConfig(ctx context.Context, old, d *v1alpha1.Delegation) {
 	if d.Status.TaskID == "" || !rc.agent.OffersPush(d) || hasEnded(old) {
 		return
 	}
 
-	found := d.Status.RecoveredBy == v1alpha1.RecoveredByLookup || d.Status.RecoveredBy == v1alpha1.RecoveredByReceipt
+	wasBound := old.Status.TaskID != ""
 	switch {
-	case hasEnded(d):
-		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.DeletePushConfig(ctx, d, rc.rateLimit()) })
-	case old.Status.TaskID == "" && found:
+	case !wasBound && !hasEnded(d):
 		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.CreatePushConfig(ctx, d, rc.rateLimit()) })
+	case wasBound && hasEnded(d):
+		rc.withSpareSlot(ctx, func(ctx context.Context) { rc.agent.DeletePushConfig(ctx, d, rc.rateLimit()) })
 	}
 }
 

@@ -7,11 +7,8 @@ import (
 	"context"
 	"time"
 
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
-
-	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
@@ -19,7 +16,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/ratelimit"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // TaskCallTimeout bounds any call that sends no message, including all pages of a listing.
@@ -28,43 +24,6 @@ const TaskCallTimeout = 30 * time.Second
 // NewCaller returns a caller whose requests count against the agent's requestsPerMinute.
 func (a *Agent) NewCaller(namespace string) *ratelimit.Caller {
 	return a.state.limiter.NewCaller(namespace)
-}
-
-// SendMessage sends the message of a journaled attempt, and offers push notifications if they are enabled.
-//
-// An agent that refuses the offer hasn't acted on the message, so the same attempt sends it again without the offer.
-// With sendOptions.OnWritten the message is no longer available for that, and the outcome is NotSent.
-func (a *Agent) SendMessage(
-	ctx context.Context, d *v1alpha1.Delegation, token record.Token, request *a2a.SendMessageRequest,
-	callOptions agentclient.CallOptions, sendOptions agentclient.SendOptions,
-) wire.Result {
-	caller := a.Client.With(callOptions)
-	if !a.OffersPush(d) {
-		return caller.SendMessage(ctx, token, request, sendOptions)
-	}
-
-	offering := withPush(request, a.pool.Push(d.UID))
-	if sendOptions.OnWritten != nil {
-		// This needs a call of its own. The one below keeps request in memory until the agent responds.
-		result := caller.SendMessage(ctx, token, offering, sendOptions)
-		if isPushRefusal(result) {
-			a.recordRefusedPush(ctx)
-			result.Outcome = wire.NotSent
-		}
-		return result
-	}
-
-	result := caller.SendMessage(ctx, token, offering, sendOptions)
-	if !isPushRefusal(result) {
-		return result
-	}
-
-	a.recordRefusedPush(ctx)
-	return caller.SendMessage(ctx, token, request, sendOptions)
-}
-
-func isPushRefusal(result wire.Result) bool {
-	return result.Outcome == wire.Refused && result.Code == wire.CodePushNotSupported
 }
 
 // TrackTask schedules the polls of a Delegation's task, and opens a stream for it if the limits allow. jobsQueued
@@ -105,13 +64,25 @@ func (a *Agent) OffersPush(d *v1alpha1.Delegation) bool {
 
 // CreatePushConfig asks for push notifications about an existing task. It requires OffersPush. A failure is ignored,
 // because the task is polled anyway.
+//
+// A2A also lets a message carry the offer. But agents should screen its URL (A2A 1.0, section 13.2), and that refusal
+// has no error of its own. Such a message would either fail its job, or have to be repeated without proof.
 func (a *Agent) CreatePushConfig(ctx context.Context, d *v1alpha1.Delegation, rateLimit *ratelimit.Caller) {
 	caller := a.Client.With(agentclient.CallOptions{Session: d.Status.Delivery.Session, RateLimit: rateLimit})
 
 	result := caller.CreatePushConfig(ctx, d.Status.TaskID, a.pool.Push(d.UID))
-	if result.Code == wire.CodePushNotSupported {
-		a.recordRefusedPush(ctx)
+	if isPushRefusal(result) {
+		a.recordRefusedPush(ctx, result.Code)
 	}
+
+	// The agent pushes nothing about what has happened so far.
+	a.pool.Polls.Hint(d.UID)
+}
+
+// isPushRefusal reports whether the agent would refuse the offer for any other task too. The Python SDK 1.4.1 returns
+// InvalidParams for a URL that fails its screening.
+func isPushRefusal(result wire.Result) bool {
+	return result.Code == wire.CodePushNotSupported || result.Code == wire.CodeInvalidParams
 }
 
 // DeletePushConfig stops the push notifications about a task. It requires OffersPush. A failure is ignored, because
@@ -121,22 +92,11 @@ func (a *Agent) DeletePushConfig(ctx context.Context, d *v1alpha1.Delegation, ra
 	caller.DeletePushConfig(ctx, d.Status.TaskID, a.pool.Push(d.UID).ID)
 }
 
-// withPush returns a copy of a request that asks for push notifications. The message's digest doesn't cover that.
-func withPush(request *a2a.SendMessageRequest, offer *a2a.PushConfig) *a2a.SendMessageRequest {
-	config := ptr.Deref(request.Config, a2a.SendMessageConfig{})
-	config.PushConfig = offer
-
-	offering := *request
-	offering.Config = &config
-
-	return &offering
-}
-
 // recordRefusedPush remembers that the agent refuses push notifications, until its RemoteAgent or its card changes.
-func (a *Agent) recordRefusedPush(ctx context.Context) {
+func (a *Agent) recordRefusedPush(ctx context.Context, code wire.Code) {
 	log.FromContext(ctx).Info(
 		"the agent refuses push notifications; it is asked again when its RemoteAgent or its card changes",
-		"agent", a.state.name.String())
+		"agent", a.state.name.String(), "code", code)
 
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()

@@ -23,6 +23,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/polls"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/pipe"
 )
@@ -36,102 +37,73 @@ const (
 func TestWrittenMessageIsCollectedWhileTheAgentHangs(t *testing.T) {
 	const size = 8 << 20
 
-	for name, canPush := range map[string]bool{"with a push offer": true, "without a push offer": false} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				agent := newServedAgent(t, canPush, func(_ http.ResponseWriter, r *http.Request) {
-					_, _ = io.Copy(io.Discard, r.Body)
-					<-r.Context().Done()
-				})
-				token := newToken(t)
-				heapBefore := liveHeapBytes()
-
-				var content weak.Pointer[byte]
-				var written atomic.Bool
-				done := make(chan wire.Result)
-				go func() {
-					file := make([]byte, size)
-					content = weak.Make(&file[0])
-					request := &a2a.SendMessageRequest{Message: a2a.NewMessage(a2a.MessageRoleUser, a2a.NewRawPart(file))}
-					options := agentclient.SendOptions{OnWritten: func() { written.Store(true) }}
-					done <- agent.SendMessage(t.Context(), &v1alpha1.Delegation{}, token, request, agentclient.CallOptions{}, options)
-				}()
-				synctest.Wait()
-
-				if !written.Load() {
-					t.Error("OnWritten wasn't called")
-				}
-				if growth := liveHeapBytes() - heapBefore; growth > size/2 {
-					t.Errorf("the call holds %d bytes, want neither the parts nor the encoded body", growth)
-				}
-				if content.Value() != nil {
-					t.Error("the parts are still reachable")
-				}
-
-				result := <-done
-				if result.Code != wire.CodeTimeout {
-					t.Errorf("got %s %s, want the call to hang until its deadline", result.Outcome, result.Code)
-				}
-			})
+	synctest.Test(t, func(t *testing.T) {
+		agent := newServedAgent(t, lacksPush, func(_ http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			<-r.Context().Done()
 		})
-	}
+		token := newToken(t)
+		heapBefore := liveHeapBytes()
+
+		var content weak.Pointer[byte]
+		var written atomic.Bool
+		done := make(chan wire.Result)
+		go func() {
+			file := make([]byte, size)
+			content = weak.Make(&file[0])
+			request := &a2a.SendMessageRequest{Message: a2a.NewMessage(a2a.MessageRoleUser, a2a.NewRawPart(file))}
+			options := agentclient.SendOptions{OnWritten: func() { written.Store(true) }}
+			done <- agent.Client.SendMessage(t.Context(), token, request, options)
+		}()
+		synctest.Wait()
+
+		if !written.Load() {
+			t.Error("OnWritten wasn't called")
+		}
+		if growth := liveHeapBytes() - heapBefore; growth > size/2 {
+			t.Errorf("the call holds %d bytes, want neither the parts nor the encoded body", growth)
+		}
+		if content.Value() != nil {
+			t.Error("the parts are still reachable")
+		}
+
+		result := <-done
+		if result.Code != wire.CodeTimeout {
+			t.Errorf("got %s %s, want the call to hang until its deadline", result.Outcome, result.Code)
+		}
+	})
 }
 
-func TestOnlyRetainedMessageIsResentWithoutPushOffer(t *testing.T) {
-	cases := map[string]struct {
-		options      agentclient.SendOptions
-		wantRequests int32
-		wantOutcome  wire.Outcome
+func TestOfferAfterAFailedPushRegistration(t *testing.T) {
+	tests := map[string]struct {
+		rpcError  string
+		wantOffer bool
 	}{
-		"a retained message is sent again": {
-			wantRequests: 2,
-			wantOutcome:  wire.Refused,
+		"an agent without push notifications gets none": {
+			rpcError: `{"code":-32003,"message":"no push notifications"}`,
 		},
-		"a dropped message is reported as not sent": {
-			options:      agentclient.SendOptions{OnWritten: func() {}},
-			wantRequests: 1,
-			wantOutcome:  wire.NotSent,
+		"an agent that screens out the URL gets none": {
+			rpcError: `{"code":-32602,"message":"Invalid push notification URL"}`, // the Python SDK 1.4.1
+		},
+		"an agent that has lost the task gets another": {
+			rpcError:  `{"code":-32001,"message":"no such task"}`,
+			wantOffer: true,
 		},
 	}
-	for name, tc := range cases {
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			var requests atomic.Int32
 			agent := newServedAgent(t, supportsPush, func(w http.ResponseWriter, _ *http.Request) {
-				requests.Add(1)
-				_, _ = io.WriteString(w, `{"jsonrpc":"2.0","error":{"code":-32003,"message":"no push notifications"}}`)
+				_, _ = io.WriteString(w, `{"jsonrpc":"2.0","error":`+tc.rpcError+`}`)
 			})
-			request := &a2a.SendMessageRequest{Message: a2a.NewMessage(a2a.MessageRoleUser, a2a.NewTextPart("hello"))}
+			agent.pool.Polls = &polls.Planner{}
+			job := &v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{TaskID: "t-1"}}
 
-			got := agent.SendMessage(t.Context(), &v1alpha1.Delegation{}, newToken(t), request, agentclient.CallOptions{}, tc.options)
+			agent.CreatePushConfig(t.Context(), job, nil)
 
-			if got.Outcome != tc.wantOutcome || requests.Load() != tc.wantRequests {
-				t.Errorf("got %s after %d requests, want %s after %d", got.Outcome, requests.Load(), tc.wantOutcome, tc.wantRequests)
-			}
-			if len(request.Message.Parts) != 1 || request.Config != nil {
-				t.Errorf("the caller's request is %+v, want it unchanged", request)
+			if got := agent.OffersPush(job); got != tc.wantOffer {
+				t.Errorf("OffersPush() = %t, want %t", got, tc.wantOffer)
 			}
 		})
-	}
-}
-
-func TestPushOfferLeavesTheOriginalRequestUnchanged(t *testing.T) {
-	offer := &a2a.PushConfig{URL: "https://push.example.com/6f0c"}
-	request := &a2a.SendMessageRequest{
-		Message: &a2a.Message{ID: "m-1"},
-		Config:  &a2a.SendMessageConfig{AcceptedOutputModes: []string{"text/csv"}},
-	}
-
-	got := withPush(request, offer)
-
-	want := &a2a.SendMessageConfig{AcceptedOutputModes: []string{"text/csv"}, PushConfig: offer}
-	if diff := cmp.Diff(want, got.Config); diff != "" {
-		t.Errorf("unexpected configuration (-want +got):\n%s", diff)
-	}
-	if got.Message != request.Message {
-		t.Errorf("Message = %p, want the original %p", got.Message, request.Message)
-	}
-	if request.Config.PushConfig != nil {
-		t.Errorf("the original request has the offer %+v, want none", request.Config.PushConfig)
 	}
 }
 
@@ -159,7 +131,7 @@ func TestAgentThatRefusedPush(t *testing.T) {
 			ra.Status.Card = &v1alpha1.CardStatus{PushNotifications: true, Version: "1.0.0"}
 			pool := New(Config{})
 			agent, _ := pool.connectTo(t.Context(), ra, &v1alpha1.Delegation{})
-			agent.recordRefusedPush(t.Context())
+			agent.recordRefusedPush(t.Context(), wire.CodePushNotSupported)
 
 			tc.change(ra)
 			agent, _ = pool.connectTo(t.Context(), ra, &v1alpha1.Delegation{})

@@ -80,6 +80,7 @@ func (a *Agent) newClient(ctx context.Context, ra *v1alpha1.RemoteAgent) (*agent
 		Interface:      *ra.Status.Endpoint,
 		Authorize:      creds.Authorize,
 		Renew:          creds.Renew,
+		Suspect:        creds.Suspect,
 		Header:         creds.Header,
 		Secrets:        creds.Secrets,
 		History:        &a.state.secrets,

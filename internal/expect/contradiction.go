@@ -18,6 +18,9 @@ import (
 //
 // A failure before the last round is no contradiction, because models often try one tool and then use another.
 func FindContradiction(listed []v1alpha1.ToolStatus, response Response) string {
+	if response.Task != nil && response.Task.HistoryTooLarge {
+		return "its history is too large for its calls to be checked"
+	}
 	if response.hasCallIn(awaitingApproval) {
 		return "a call that needed an approval has no result"
 	}

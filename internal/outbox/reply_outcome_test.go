@@ -60,6 +60,15 @@ func TestAReplyInDoubtIsRecoveredFromItsTask(t *testing.T) {
 
 func TestAReplyInDoubtWhoseTaskStillAsks(t *testing.T) {
 	runCases(t, map[string]testCase{
+		"is Unknown if the history is cut after the last message of a client": {
+			given: func(w *world) {
+				loseResponseToReply(w)
+				pollSameQuestionAfterDelay(w)
+				w.Result.Task.History = []string{"from-the-agent"}
+			},
+			wantPhase:  v1alpha1.PhaseUnknown,
+			wantReason: v1alpha1.ReasonOutcomeUnknown,
+		},
 		"is sent again if the history lacks it": {
 			given: func(w *world) {
 				loseResponseToReply(w)
@@ -206,4 +215,7 @@ func pollSameQuestionAfterDelay(w *world, history ...string) {
 	w.SetClock(timeout + consistencyDelay)
 	w.RespondWithTask(wire.GetTask, defaultTaskID, v1alpha1.TaskStateInputRequired)
 	w.Result.Task.History = history
+	for _, id := range w.Result.Task.History {
+		w.Result.Task.UserMessages = append(w.Result.Task.UserMessages, wire.UserMessage{ID: id})
+	}
 }

@@ -101,6 +101,10 @@ func (dec jobDecision) explainCompletion(draft *statusDraft, result *CallResult)
 		report.Summary = strings.TrimSuffix(caveat+"; "+report.Summary, "; ")
 		report.Message = text.AppendSentence(report.Message, "The tool "+caveat)
 	}
+	if result != nil && result.Task != nil && result.Task.HistoryTooLarge {
+		report.Summary = strings.TrimSuffix("history too large to check; "+report.Summary, "; ")
+		report.Message = text.AppendSentence(report.Message, "Its history is too large, so its calls weren't checked")
+	}
 	return report
 }
 

@@ -130,7 +130,7 @@ func (in *installation) createHostileAgents(hostile *harness.Space) {
 func (in *installation) leakPushTokens(hostile *harness.Space) {
 	const tasks = 25
 
-	hostile.Create(hostile.RemoteAgent("").Endpoint(in.agentURL("hostile") + "/honest").Mode(v1alpha1.UpdatesPush).Build())
+	hostile.Create(hostile.RemoteAgent("").Endpoint(in.agentURL("hostile") + "/working").Mode(v1alpha1.UpdatesPush).Build())
 	for i := range tasks {
 		hostile.Create(hostile.Delegation(fmt.Sprint("push-", i)).Build())
 	}

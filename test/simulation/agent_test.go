@@ -91,6 +91,10 @@ type traits struct {
 	private bool
 	// hidesHistory makes the agent return its tasks without a history.
 	hidesHistory bool
+	// hasHugeHistory makes a poll of a completed task too large, unless it asks for only one message.
+	hasHugeHistory bool
+	// screensPushURLs makes the RemoteAgent ask for push notifications, and the agent refuse each request with their URL.
+	screensPushURLs bool
 	// worksOutsideCalls keeps the RemoteAgent from declaring that the agent reports all of its work.
 	worksOutsideCalls bool
 	// rateLimit is what the gateway enforces. The operator knows only what limits declares.
@@ -211,6 +215,9 @@ func (a *agent) register() *agent {
 	} else if a.deduplicates {
 		spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
 	}
+	if a.screensPushURLs {
+		spec.Updates.Mode = v1alpha1.UpdatesPush
+	}
 	if a.hasSessions {
 		spec.SessionHeader = sessionHeader
 	}
@@ -291,6 +298,10 @@ func (a *agent) isPoll(c call) bool {
 
 // handle carries out a call. It returns a result, or an error code. The caller holds the mutex.
 func (a *agent) handle(c call) (result any, code int) {
+	if a.screensPushURLs && c.hasPushURL() {
+		return nil, codeInvalidParams
+	}
+
 	switch c.method {
 	case methodGetCard:
 		return a.card(), 0
@@ -350,6 +361,9 @@ func (a *agent) handleGetTask(c call) (result any, code int) {
 	t, code := a.findTask(c)
 	if t == nil {
 		return nil, code
+	}
+	if a.hasHugeHistory && t.stepAt(time.Now()).state == completed {
+		return t.encodeWithHugeHistory(c), 0
 	}
 	return t.encodeForPoll(), 0
 }

@@ -13,8 +13,8 @@
 // schedule, the oracle checks every promise against the API server's history and the agents' ledgers. Start reading in
 // world_test.go. In the scenarios, books, travel and platform are the names of Kubernetes namespaces.
 //
-// The simulation doesn't cover push notifications, streams, or changes to a RemoteAgent's limits. Random schedules also
-// leave out restores and direct messages.
+// The simulation doesn't cover the arrival of push notifications, streams, or changes to a RemoteAgent's limits. Random
+// schedules also leave out restores and direct messages.
 //
 // # Rules of the bubble
 //

@@ -139,7 +139,8 @@ func (p *process) run() error {
 		fmt.Sprint("--leader-elect=", p.electsLeader),
 	}))
 
-	mgr, err := app.NewManager(options, app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: &managerLog})
+	env := app.Environment{Cluster: newRESTConfig(p), Network: p, AuditLog: &managerLog, PushOffer: offerPush}
+	mgr, err := app.NewManager(options, env)
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
+	"github.com/delegation-dev/delegation-operator/internal/agentpool/push"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
@@ -59,6 +60,8 @@ type Environment struct {
 	AuditLog io.Writer
 	// Tracer is nil if tracing is disabled.
 	Tracer *telemetry.Tracer
+	// PushOffer, if set, names a receiver of push notifications that replaces the manager's own.
+	PushOffer push.Offer
 }
 
 // Network opens the connections that don't go to the API server. *egress.Policy implements it.
@@ -225,9 +228,12 @@ func register(
 	budgets := &flowcontrol.Budgets{}
 	gauges.QueuedCalls = budgets.QueuedCalls
 
-	agents.Push, err = opts.addPushServer(ctx, mgr, uncached, agents.Polls)
-	if err != nil {
-		return err
+	agents.Push = env.PushOffer
+	if agents.Push == nil {
+		agents.Push, err = opts.addPushServer(ctx, mgr, uncached, agents.Polls)
+		if err != nil {
+			return err
+		}
 	}
 
 	err = controllers.Setup(mgr, controllers.Options{

@@ -192,6 +192,9 @@ func (r *cardReader) get(ctx context.Context, cardURL *url.URL) ([]byte, error) 
 
 	maps.Copy(fetcher.Header, r.creds.Header)
 	document, err = r.getAuthorized(ctx, fetcher, cardURL)
+	if errors.Is(err, egress.StatusError(http.StatusForbidden)) && r.creds.Suspect != nil {
+		r.creds.Suspect(fetcher.Header)
+	}
 	if !errors.Is(err, egress.StatusError(http.StatusUnauthorized)) || r.creds.Renew == nil {
 		return document, err
 	}

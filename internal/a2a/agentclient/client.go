@@ -33,7 +33,7 @@ import (
 // PingTaskID is the task that Ping asks for. It is a UUID for the sake of agents that validate task ids.
 const PingTaskID = "00000000-0000-0000-0000-000000000000"
 
-// taskCheckTimeout bounds the GetTask call that checks whether the task named in a direct message exists.
+// taskCheckTimeout bounds a GetTask call that completes the response to a message.
 const taskCheckTimeout = 10 * time.Second
 
 // Network configures how connections are made.
@@ -52,6 +52,9 @@ type Config struct {
 	// Renew, if set, is called with the credentials that got a 401, and reports whether Authorize now has new ones.
 	// If so, the request is repeated once. A message is only repeated if the response proves that it wasn't accepted.
 	Renew func(rejected http.Header) bool
+
+	// Suspect, if set, is called with the credentials that got a 403. The request isn't repeated.
+	Suspect func(forbidden http.Header)
 
 	// Header is sent with every request. Its values aren't confidential, so they aren't redacted from responses.
 	Header http.Header
@@ -233,9 +236,6 @@ func (c *Client) sendMessage(
 	encoded.deadline = deadline
 	encoded.wait = options.Wait
 	encoded.onWritten = options.OnWritten
-	if config.PushConfig != nil {
-		encoded.pushToken = config.PushConfig.Token
-	}
 
 	// Copy the ids. Any later use of req would keep its parts in memory until the agent responds.
 	sent := &a2a.Message{ID: req.Message.ID, TaskID: req.Message.TaskID, ContextID: req.Message.ContextID}
@@ -245,6 +245,9 @@ func (c *Client) sendMessage(
 	})
 	if result.DirectMessage != nil && result.Task != nil {
 		return c.chooseTaskOrMessage(ctx, result)
+	}
+	if result.Task != nil && result.Task.Truncated {
+		return c.completeTruncatedResponse(ctx, result)
 	}
 
 	return result
@@ -281,40 +284,6 @@ func isPlaceholderTask(polled wire.Result) bool {
 	}
 
 	return polled.Outcome == wire.Absent || polled.Outcome == wire.Refused || polled.Code == wire.CodeEndpointNotFound
-}
-
-// GetTask reads a task with its history and artifacts (A2A 1.0, section 3.1.3). The outcome is Absent if the agent
-// doesn't have the task. If the response is too large, GetTask falls back to the agent's listing, which has no results.
-func (c *Client) GetTask(ctx context.Context, taskID string) wire.Result {
-	result := c.callWithHistory(func(length *int) wire.Result {
-		return c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: length})
-	})
-
-	if result.Code == wire.CodeResponseTooLarge {
-		if task := c.findListedTask(ctx, taskID); task != nil {
-			return wire.Result{Outcome: wire.Accepted, Task: task}
-		}
-	}
-
-	if task := result.Task; task != nil && task.State.Terminal() && c.fillsHistoryLength(task) {
-		return c.getWholeHistory(ctx, result)
-	}
-	return result
-}
-
-// getWholeHistory reads an ended task again, without a historyLength, because the evidence of its work may be in the
-// part that was cut. LangGraph's Agent Server 0.16 refuses a length above 10, but returns everything without one.
-func (c *Client) getWholeHistory(ctx context.Context, cut wire.Result) wire.Result {
-	whole := c.callTask(ctx, cut.Task.ID, &a2a.GetTaskRequest{ID: a2a.TaskID(cut.Task.ID)})
-
-	hasWholeHistory := whole.Task != nil && whole.Task.State.Terminal() && len(whole.Task.History) >= len(cut.Task.History)
-	maySucceedLater := whole.Task == nil && whole.Outcome != wire.Refused && whole.Code != wire.CodeResponseTooLarge
-	if hasWholeHistory || maySucceedLater {
-		return whole
-	}
-
-	cut.Task.HistoryIncomplete = true
-	return cut
 }
 
 // Ping checks whether the agent is up; see [wire.Result.ServerResponded]. It asks for a task that doesn't exist. That

@@ -65,8 +65,6 @@ type request struct {
 	wait *ResponseWait
 	// transmission tracks the current round trip of a message. It is nil for idempotent calls.
 	transmission *transmission
-	// pushToken is the push notification token that a message carries, if any.
-	pushToken string
 	// onWritten is SendOptions.OnWritten. If it is nil, the body is kept until the response arrives.
 	onWritten func()
 	// stream receives the events of a subscription. It is nil for other calls.
@@ -285,9 +283,6 @@ func convertMessageToLegacy(req a2a.SendMessageRequest) any {
 		// A2A 0.2 requires this member, but the SDK omits it if it is empty. An empty list accepts everything.
 		"acceptedOutputModes": append([]string{}, params.Config.AcceptedOutputModes...),
 		"blocking":            params.Config.Blocking,
-	}
-	if push := params.Config.PushConfig; push != nil {
-		config["pushNotificationConfig"] = push
 	}
 
 	legacy := map[string]any{"configuration": config, "message": params.Message}

@@ -170,10 +170,6 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 	resp.body = redactJSON(resp.body, c.secrets(minSecret), protocolMembers)
 	resp.credentials = credentials
 	resp.secrets = c.secrets(minErrorSecret)
-	if req.pushToken != "" {
-		// The token is removed from errors only. Polls don't know it, and must return the same task as this call.
-		resp.secrets = append(resp.secrets, req.pushToken)
-	}
 
 	return resp
 }
@@ -212,6 +208,9 @@ func (c *Client) credentialHeaders(ctx context.Context) (http.Header, error) {
 
 // renewCredentials asks for new credentials if a result may be due to stale ones, and reports whether it got any.
 func (c *Client) renewCredentials(result wire.Result, rejected http.Header) bool {
+	if isForbidden(result) && c.config.Suspect != nil {
+		c.config.Suspect(rejected)
+	}
 	if !asksForLogin(result) || rejected == nil || c.config.Renew == nil {
 		return false
 	}
@@ -219,8 +218,12 @@ func (c *Client) renewCredentials(result wire.Result, rejected http.Header) bool
 	return c.config.Renew(rejected)
 }
 
-// asksForLogin is false for a 403, which new credentials wouldn't fix. A message never gets CodeLoginRedirect, so none
-// is repeated after an ambiguous response.
+func isForbidden(result wire.Result) bool {
+	return result.Code == wire.CodeForbidden || result.Code == wire.CodePermissionDenied
+}
+
+// asksForLogin is false for a 403, which new credentials rarely fix. A message never gets CodeLoginRedirect, so none is
+// repeated after an ambiguous response.
 func asksForLogin(result wire.Result) bool {
 	if result.Outcome != wire.Unauthorized {
 		return result.Code == wire.CodeLoginRedirect

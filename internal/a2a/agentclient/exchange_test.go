@@ -397,3 +397,16 @@ func (c lingeringConn) Close() error {
 
 	return err
 }
+
+func TestForbiddenCallReportsItsCredentialsAndIsNotRepeated(t *testing.T) {
+	agent := serveBody(t, http.StatusForbidden, "")
+	var suspected string
+	client := connect(t, agent, withCredential("Authorization", "Bearer t-1"), func(c *Config) {
+		c.Suspect = func(forbidden http.Header) { suspected = forbidden.Get("Authorization") }
+	})
+
+	checkOutcome(t, send(t, client), wire.Unauthorized, "Forbidden")
+
+	assert.Same(t, "the suspected credentials", suspected, "Bearer t-1")
+	checkRequestCount(t, agent, 1)
+}

@@ -130,7 +130,7 @@ func TestResponseWithMillionsOfValuesTakesLittleMemory(t *testing.T) {
 
 			assert.Equal(t, "outcome", result.Outcome, tc.wantOutcome)
 			checkAtMost(t, "bytes in the result", result.Size(), 4096)
-			checkAtMost(t, "allocated bytes", allocated, 4*maxResponseBytes)
+			checkAtMost(t, "allocated bytes for each response", allocated/len(agent.recorded()), 4*maxResponseBytes)
 		})
 	}
 }

@@ -188,13 +188,14 @@ func refusesParams(result wire.Result) bool {
 	return result.Code == wire.CodeInvalidParams || result.Code == statusName(http.StatusBadRequest)
 }
 
-// hasFullHistory reports whether a task's history is complete. One that reaches the requested length may lack its
-// oldest messages.
+// hasFullHistory reports whether a task's history reaches back to its start. One that fills the requested length may
+// lack its oldest messages. A shorter one may too, because an agent can apply a lower limit (history_length in A2A
+// 1.0's a2a.proto), so it has to begin with a client's message.
 func (c *Client) hasFullHistory(task *wire.Task) bool {
 	requested := historyLengths[c.historyLengthIndex.Load()]
 	returned := len(task.History) + len(task.OtherTasksHistory)
 
-	return len(task.History) > 0 && returned < requested
+	return task.BeginsWithUserMessage() && returned < requested
 }
 
 // fillsHistoryLength reports whether the length that the client asks for may have cut a task's history.

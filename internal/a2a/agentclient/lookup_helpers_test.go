@@ -21,7 +21,8 @@ type listedTask struct {
 	// state defaults to working.
 	state     string
 	timestamp string
-	// history has the messageIds that ListTasks shows. "m-1 of t-1" is a message with a taskId.
+	// history has the messageIds that ListTasks shows. "m-1 of t-1" is a message with a taskId. An id that begins
+	// with "a-" is the agent's.
 	history []string
 	// fullHistory is what GetTask shows, if that differs from history.
 	fullHistory []string
@@ -74,7 +75,11 @@ func (task listedTask) encode(history []string, artifacts string) string {
 	var messages []string
 	for _, entry := range history {
 		messageID, taskID, _ := strings.Cut(entry, " of ")
-		messages = append(messages, fmt.Sprintf(`{"messageId":%q,"taskId":%q}`, messageID, taskID))
+		role := "ROLE_USER"
+		if strings.HasPrefix(messageID, "a-") {
+			role = "ROLE_AGENT"
+		}
+		messages = append(messages, fmt.Sprintf(`{"messageId":%q,"taskId":%q,"role":%q}`, messageID, taskID, role))
 	}
 
 	contextID := cmp.Or(task.context, "c-1")

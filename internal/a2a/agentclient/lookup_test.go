@@ -160,6 +160,12 @@ func TestFindTaskReportsAPartialSearch(t *testing.T) {
 			wantCode:  "HistoryMissing",
 			wantCalls: callCounts{Lists: 1, Gets: 1},
 		},
+		"the agent has silently cut a history": {
+			agent:     &listingAgent{tasks: []listedTask{taskWith("b", "a-7", "m-2", "a-8")}},
+			query:     messageQuery,
+			wantCode:  "HistoryMissing",
+			wantCalls: callCounts{Lists: 1, Gets: 1},
+		},
 		"a task of an additional context shows no history": {
 			agent:     &listingAgent{tasks: []listedTask{{id: "b", context: "c-2"}}},
 			query:     threeContextsQuery,

@@ -23,7 +23,7 @@ type ResponseWait struct {
 	// Deadline is when the call ends without a response.
 	Deadline time.Time
 
-	// latest is the call's latest request. There is another one after a 401, or after a refused push offer.
+	// latest is the call's latest request. There is another one after a 401.
 	latest atomic.Pointer[transmission]
 }
 

@@ -40,6 +40,9 @@ type Credentials struct {
 	// Renew takes the headers of a request that was rejected as unauthenticated, and reports whether Authorize would
 	// now use different credentials. It is nil for static credentials.
 	Renew func(rejected http.Header) bool
+	// Suspect takes the headers of a request that was forbidden. If their token has no known expiry, a new one is
+	// fetched in the background, because some gateways respond to an expired token with 403. It is nil if Renew is.
+	Suspect func(forbidden http.Header)
 	// Header holds the non-confidential values of spec.headers, if any. Authorize sets the confidential ones.
 	Header http.Header
 	// Warning describes the parts of the CA bundle that were skipped, if any.
@@ -148,6 +151,7 @@ func (c *Credentials) setTokens(tokens *tokenCache) {
 	c.tokens = tokens
 	c.Authorize = tokens.authorize
 	c.Renew = tokens.renew
+	c.Suspect = tokens.suspect
 }
 
 // setSecret authenticates with the values of the Secret that spec.authentication references.

@@ -32,6 +32,8 @@ const (
 	refreshDivisor = 5
 	// renewPause is the minimum time between renewals. It protects the issuer from an agent that rejects every token.
 	renewPause = 10 * time.Second
+	// suspectPause is the minimum age at which a 403 replaces a token. An agent may forbid some calls with any token.
+	suspectPause = time.Minute
 	// refreshKey is the only key in a tokenCache's singleflight group.
 	refreshKey = ""
 )
@@ -53,7 +55,9 @@ type tokenCache struct {
 	mu sync.Mutex
 	// token is empty before the first fetch and after the agent has rejected it.
 	token string
-	// refreshAt is when a background refresh becomes due. It is zero if the token doesn't expire.
+	// storedAt is when the token was fetched.
+	storedAt time.Time
+	// refreshAt is when a background refresh becomes due. It is zero if none is planned.
 	refreshAt time.Time
 	// expireAt is when the token is no longer used. It is zero if the token doesn't expire.
 	expireAt time.Time
@@ -93,6 +97,21 @@ func (c *tokenCache) renew(rejected http.Header) bool {
 		c.renewedAt = c.clock.Now()
 	}
 	return token != c.token
+}
+
+// suspect implements Credentials.Suspect. The token stays in use until its successor arrives, because it may be valid.
+func (c *tokenCache) suspect(forbidden http.Header) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	now := c.clock.Now()
+	isCurrent := forbidden.Get("Authorization") == bearerPrefix+c.token
+	if !isCurrent || !c.expireAt.IsZero() || now.Sub(c.storedAt) < suspectPause {
+		return
+	}
+
+	c.refreshAt = now
+	c.startRefreshIfDue(now)
 }
 
 // secrets returns the latest token and assertion.
@@ -174,6 +193,7 @@ func (c *tokenCache) refresh() (any, error) {
 // store caches a token and resets the backoff. The caller must hold c.mu.
 func (c *tokenCache) store(token *oauth2.Token, now time.Time) {
 	c.token = token.AccessToken
+	c.storedAt = now
 	c.err = nil
 	c.failures = 0
 

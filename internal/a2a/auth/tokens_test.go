@@ -54,6 +54,36 @@ func TestTokenWithoutExpiryIsKept(t *testing.T) {
 	requireToken(t, creds, "t-1")
 }
 
+func TestForbiddenToken(t *testing.T) {
+	tests := map[string]struct {
+		expiresIn   int
+		age         time.Duration
+		wantRefresh bool
+	}{
+		"is replaced if it has no expiry":    {age: suspectPause, wantRefresh: true},
+		"is kept if it has just been issued": {age: suspectPause - time.Second},
+		"is kept until a known expiry":       {expiresIn: 3600, age: suspectPause},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			issuer := newIssuer(t)
+			issuer.expiresIn = tc.expiresIn
+			provider, fakeClock := newOAuth2Provider(clientSecret)
+			creds := readCredentials(t, provider, issuer.remoteAgent())
+			requireToken(t, creds, "t-1")
+			fakeClock.Step(tc.age)
+
+			creds.Suspect(http.Header{"Authorization": {"Bearer t-1"}})
+
+			// This joins a refresh if one has started.
+			<-creds.tokens.requests.DoChan(refreshKey, func() (any, error) { return "", nil })
+			if got := issuer.issued.Load() > 1; got != tc.wantRefresh {
+				t.Errorf("a new token was issued: %t, want %t", got, tc.wantRefresh)
+			}
+		})
+	}
+}
+
 func TestChangedOAuth2SettingsDropTheCachedToken(t *testing.T) {
 	issuer := newIssuer(t)
 	provider, _ := newOAuth2Provider(clientSecret)

@@ -152,11 +152,7 @@ func DropPartialResults(result wire.Result) wire.Result {
 	task.ResultMetadata = nil
 	task.Metadata = nil
 
-	// A partial history would be mistaken for proof that the agent never received a message.
-	task.History = nil
-	task.OtherTasksHistory = nil
-	task.UserMessages = nil
-	task.ToolReports = nil
+	DropHistory(task)
 
 	if task.MessageFromHistory {
 		task.Message = ""
@@ -164,6 +160,15 @@ func DropPartialResults(result wire.Result) wire.Result {
 	}
 
 	return result
+}
+
+// DropHistory removes what is left of a history that was cut. It would be mistaken for proof that the agent never
+// received a message, or never called a tool.
+func DropHistory(task *wire.Task) {
+	task.History = nil
+	task.OtherTasksHistory = nil
+	task.UserMessages = nil
+	task.ToolReports = nil
 }
 
 // ambiguous returns the result of a response that proves nothing.

@@ -41,7 +41,7 @@ func HasExpired(call outbox.Call, now time.Time) bool {
 // whether the task belongs to an earlier Delegation with the same messageId, and what an ended task's tools did.
 func NeedsHistory(call outbox.Call, response wire.Result) bool {
 	task := response.Task
-	if task == nil || len(task.UserMessages) > 0 {
+	if task == nil || len(task.UserMessages) > 0 || task.HistoryTooLarge {
 		return false
 	}
 	return call.NeedsHistory || task.State.Terminal()
@@ -58,6 +58,7 @@ func CopyHistory(task, polled *wire.Task) {
 	task.UserMessages = polled.UserMessages
 	task.ToolReports = polled.ToolReports
 	task.HistoryIncomplete = polled.HistoryIncomplete
+	task.HistoryTooLarge = polled.HistoryTooLarge
 }
 
 // IsRefusedReply reports whether the agent has refused a reply. The caller then adds a poll of the task to the

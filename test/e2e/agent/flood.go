@@ -16,7 +16,7 @@ import (
 const floodPause = 5 * time.Second
 
 // startFlood keeps requests with unfinished bodies open at the parameter address, until the process ends. The target
-// proxy gets 50 without credentials. The target push gets 1,000 with the tokens of earlier messages.
+// proxy gets 50 without credentials. The target push gets 1,000 with the tokens of earlier tasks.
 func (a *agent) startFlood(w http.ResponseWriter, r *http.Request) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -35,7 +35,7 @@ func (a *agent) startFlood(w http.ResponseWriter, r *http.Request) {
 			go a.repeatUnfinishedRequest(target, address, head, 1<<20)
 		}
 	default:
-		http.Error(w, "the target is unknown, or no message had a push token", http.StatusBadRequest)
+		http.Error(w, "the target is unknown, or no task had a push token", http.StatusBadRequest)
 	}
 }
 

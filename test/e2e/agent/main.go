@@ -60,9 +60,9 @@ type call struct {
 	ID     json.RawMessage
 	Method string
 	Params struct {
-		ID            string
-		Message       struct{ Parts [1]struct{ Text string } }
-		Configuration struct{ TaskPushNotificationConfig *pushConfig }
+		ID      string
+		Message struct{ Parts [1]struct{ Text string } }
+		Token   string
 	}
 }
 
@@ -71,6 +71,7 @@ func main() {
 
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /honest", a.serveRPC)
+	mux.HandleFunc("POST /working", a.serveRPC)
 	mux.HandleFunc("POST /result/{bytes}", a.serveRPC)
 	mux.HandleFunc("POST /slow/{delay}", a.serveRPC)
 	mux.HandleFunc("POST /bomb/{field}", a.serveRPC)
@@ -106,6 +107,11 @@ func (a *agent) serveRPC(w http.ResponseWriter, r *http.Request) {
 	case c.Method == "SendMessage" && bomb != nil:
 		w.Header().Set("Content-Encoding", "gzip")
 		_, _ = w.Write(append(compress(head), bomb...)) // gzip members can be concatenated
+	case c.Method == "SendMessage" && r.URL.Path == "/working":
+		_, _ = fmt.Fprintf(w, `%s"result":{"task":{"id":%q,"status":{"state":"TASK_STATE_WORKING"}}}}`, head, rand.Text())
+	case c.Method == "CreateTaskPushNotificationConfig":
+		a.recordPushConfig(&c)
+		_, _ = io.WriteString(w, head+`"result":{}}`)
 	case c.Method == "SendMessage":
 		writeTask(w, head+`"result":{"task":`, rand.Text(), size, `}}`)
 	case c.Method == "GetTask", c.Method == "CancelTask":
@@ -143,9 +149,13 @@ func (a *agent) recordMessage(c *call) {
 
 	text := c.Params.Message.Parts[0].Text
 	a.ledger.Arrivals[text] = append(a.ledger.Arrivals[text], time.Now())
-	if push := c.Params.Configuration.TaskPushNotificationConfig; push != nil {
-		a.pushes = append(a.pushes, *push)
-	}
+}
+
+func (a *agent) recordPushConfig(c *call) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	a.pushes = append(a.pushes, pushConfig{ID: c.Params.ID, Token: c.Params.Token})
 }
 
 func (a *agent) recordNotification(w http.ResponseWriter, r *http.Request) {

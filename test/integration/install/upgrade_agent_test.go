@@ -58,10 +58,15 @@ func startPayer(t *testing.T) *payer {
 
 // rpcParams are the parameters of all methods.
 type rpcParams struct {
-	ID            a2a.TaskID
-	ContextID     string
-	Message       *a2a.Message
+	ID        a2a.TaskID
+	ContextID string
+	Message   *a2a.Message
+	// Configuration has the push configuration of a release that sends it with the message.
 	Configuration struct{ TaskPushNotificationConfig *a2a.PushConfig }
+	// TaskID, URL and Token are those of CreateTaskPushNotificationConfig.
+	TaskID a2a.TaskID
+	URL    string
+	Token  string
 }
 
 func (p *payer) handler(lists bool) http.HandlerFunc {
@@ -110,6 +115,8 @@ func (p *payer) respond(method string, params rpcParams, lists bool) (member str
 	switch {
 	case method == "SendMessage":
 		result, script = p.accept(params)
+	case method == "CreateTaskPushNotificationConfig":
+		result = p.registerPush(params)
 	case method == "ListTasks" && lists:
 		inOtherContext := func(task *a2a.Task) bool { return params.ContextID != "" && task.ContextID != params.ContextID }
 		result = map[string]any{"tasks": slices.DeleteFunc(append([]*a2a.Task{}, p.tasks...), inOtherContext), "nextPageToken": ""}
@@ -157,6 +164,14 @@ func (p *payer) accept(params rpcParams) (result any, script []string) {
 	p.tasks = append(p.tasks, task)
 	p.play(task, script[1:])
 	return map[string]any{"task": task}, script[1:]
+}
+
+func (p *payer) registerPush(params rpcParams) *a2a.PushConfig {
+	config := &a2a.PushConfig{URL: params.URL, Token: params.Token}
+	if task := p.find(func(task *a2a.Task) bool { return task.ID == params.TaskID }); task != nil {
+		p.pushes[workOf(task)] = config
+	}
+	return config
 }
 
 func (p *payer) play(task *a2a.Task, script []string) {
@@ -215,7 +230,7 @@ func workOf(task *a2a.Task) string {
 	return strings.Fields(task.History[0].Parts[0].Text())[0]
 }
 
-// complete ends the running task of a work, and returns the push configuration that came with it.
+// complete ends the running task of a work, and returns its push configuration.
 func (p *payer) complete(work string) *a2a.PushConfig {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -50,7 +50,7 @@ func TestPush(t *testing.T) {
 				return calls[deletePushConfig] == 1, fmt.Sprint(calls)
 			})
 			requireQuiet(t, proxy, relay)
-			requirePushConfigCalls(t, relay, createPushConfig, 0) // the message carried the configuration
+			requirePushConfigCalls(t, relay, createPushConfig, 1)
 			agent.Require("m-1", 1, 1)
 			if patches := proxy.DelegationWrites()[harness.AmendDelegation]; patches != 1 {
 				t.Errorf("the Delegation was patched %d times; want once, for the journal", patches)
@@ -73,7 +73,7 @@ func TestStaleAndForgedPushesWriteNothing(t *testing.T) {
 
 	s.Create(s.Reconciliation("d").MessageID("m-1").Build())
 	d := awaitTaskInStatus(t, s, "d")
-	awaitPolls(t, relay, 1) // caused by the agent's own push about the new task
+	awaitPolls(t, relay, 1) // the one that follows the registration
 	requireQuiet(t, proxy, relay)
 	wantWrites := proxy.DelegationWrites()
 	wantPolls := relay.Calls()["GetTask"]
@@ -265,9 +265,11 @@ func TestPushTokenOutlivesTheManagerThatIssuedIt(t *testing.T) {
 	s := cluster.Space(t)
 	receiver := newPushReceiver(t)
 	agent := harness.StartAgent(t, "--push", "--delay=10m")
+	relay := harness.StartRelay(t, agent.URL, nil)
 	manager := s.StartManager(receiver.flags...)
-	s.Create(pushOnlyAgent(s, agent.URL), s.Reconciliation("d").MessageID("m-1").Build())
+	s.Create(pushOnlyAgent(s, relay.URL), s.Reconciliation("d").MessageID("m-1").Build())
 	d := s.AwaitPhase("d", v1alpha1.PhaseSubmitted)
+	awaitPolls(t, relay, 1) // the one that follows the registration
 
 	manager.Kill()
 	s.StartManager(receiver.flags...).AwaitOutput("taking push notifications")
@@ -297,11 +299,11 @@ func TestPushesAreConfiguredForATaskThatALookupFound(t *testing.T) {
 	agent.Require("m-1", 1, 1)
 }
 
-// The card offers pushes, but the agent refuses them. The operator sends the message again without them.
+// The card offers pushes, but the agent refuses them.
 func TestAgentThatRefusesPushesIsNotAskedAgain(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
-	agent := harness.StartAgent(t, "--dedup=false")
+	agent := harness.StartAgent(t, "--dedup=false", "--delay=1s")
 	relay := harness.StartRelay(t, agent.URL, nil, advertisePushesInCard)
 	s.StartManager(newPushReceiver(t).flags...)
 
@@ -311,13 +313,13 @@ func TestAgentThatRefusesPushesIsNotAskedAgain(t *testing.T) {
 	if first.Status.Attempts != 1 {
 		t.Errorf("%s; want one attempt", harness.Describe(first))
 	}
-	agent.Require("m-1", 2, 1)
+	agent.Require("m-1", 1, 1)
 
 	s.Create(s.Reconciliation("second").MessageID("m-2").Build())
 
 	s.AwaitPhase("second", v1alpha1.PhaseCompleted)
 	agent.Require("m-2", 1, 1)
-	requirePushConfigCalls(t, relay, createPushConfig, 0)
+	requirePushConfigCalls(t, relay, createPushConfig, 1)
 	requirePushConfigCalls(t, relay, deletePushConfig, 0)
 }
 

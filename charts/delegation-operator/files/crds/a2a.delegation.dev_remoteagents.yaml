@@ -448,9 +448,9 @@ spec:
                   cardURL is the URL of the agent card, or a base URL below which the card is at /.well-known/agent-card.json or
                   /.well-known/agent.json. The operator reads the card every 10 minutes. It sends credentials and headers with that
                   request only after a 401 or a 403, and not if interfaces names an endpoint at another origin.
-                  Among the card's interfaces it prefers JSONRPC, then HTTP+JSON, then GRPC, and A2A 0.3 last. Any 0.x version in
-                  a card means 0.3. A loopback or unspecified HTTP address in a card from another host means the card's origin, if
-                  the result is under the card's base URL and verification isn't set.
+                  It uses the card's first supported interface, but A2A 0.3 last, and keeps status.endpoint while the card lists
+                  it. Any 0.x version in a card means 0.3. A loopback or unspecified HTTP address in a card from another host means
+                  the card's origin, if the result is under the card's base URL and verification isn't set.
                 maxLength: 2048
                 minLength: 1
                 type: string
