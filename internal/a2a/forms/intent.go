@@ -23,6 +23,11 @@ var (
 	rejectWord = regexp.MustCompile(`(?i)^"?reject(ed)?\s*(\pP|$)`)
 	// plainYes matches a yes without a condition. A word that it lacks errs on the safe side.
 	plainYes = regexp.MustCompile(`(?i)^"?(approved?|yes|y|ok|okay|true)[.!]*"?$`)
+
+	// These match a member such as "action": "reject". "cancel" is left out, because that may be the work itself.
+	decisionName   = regexp.MustCompile(`(?i)^(action|decision|status)$`)
+	approvingValue = regexp.MustCompile(`(?i)^approved?$`)
+	rejectingValue = regexp.MustCompile(`(?i)^(reject(ed)?|declined?|deny|denied)$`)
 )
 
 // answerPaths lead to the answer in the data of each form.
@@ -139,18 +144,39 @@ func answersIn(data gjson.Result) []gjson.Result {
 	// An ADK workflow parses a text as JSON if it can. If it has asked for a boolean, false needn't refuse anything.
 	result := data.Get("response.result")
 	if json.Valid([]byte(result.Str)) {
-		answers = append(answers, gjson.Parse(result.Str))
+		answers = append(answers, decisionsOr(gjson.Parse(result.Str))...)
 	} else if result.Exists() && result.Type != gjson.False {
-		answers = append(answers, result)
+		answers = append(answers, decisionsOr(result)...)
 	}
 
-	// A schema, such as Mastra's, names the property itself.
-	for name, value := range data.ForEach {
-		if approvalName.MatchString(name.Str) && value.IsBool() {
-			answers = append(answers, value)
+	return slices.Concat(answers, decisionsIn(data), decisionsIn(data.Get("response")))
+}
+
+// decisionsIn returns the members of an object that approve or reject, as booleans. The agent's own code or schema
+// names them, as in {"approved": false} or {"action": "reject"}.
+func decisionsIn(object gjson.Result) []gjson.Result {
+	var decisions []gjson.Result
+	for name, value := range object.ForEach {
+		namesDecision := decisionName.MatchString(name.Str)
+
+		switch {
+		case approvalName.MatchString(name.Str) && value.IsBool():
+			decisions = append(decisions, value)
+		case namesDecision && approvingValue.MatchString(value.Str):
+			decisions = append(decisions, gjson.Parse("true"))
+		case namesDecision && rejectingValue.MatchString(value.Str):
+			decisions = append(decisions, gjson.Parse("false"))
 		}
 	}
-	return answers
+	return decisions
+}
+
+// decisionsOr returns the decisions in a value, or else the value itself.
+func decisionsOr(value gjson.Result) []gjson.Result {
+	if decisions := decisionsIn(value); len(decisions) > 0 {
+		return decisions
+	}
+	return []gjson.Result{value}
 }
 
 func inlineData(parts []v1alpha1.Part) [][]byte {

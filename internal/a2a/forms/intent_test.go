@@ -44,3 +44,27 @@ func TestOneRefusalAmongSeveralInterruptsRejects(t *testing.T) {
 	assert.Same(t, "Rejects", forms.Rejects(nil, data), true)
 	assert.Same(t, "Consents", forms.Consents(nil, data), false)
 }
+
+// The interrupts in LangGraph's docs and the long-running tools in ADK's are answered with objects like these.
+func TestAnObjectWithADecision(t *testing.T) {
+	tests := map[string]struct {
+		wantRejection bool
+		wantConsent   bool
+	}{
+		`{"resume":{"action":"reject"}}`:                      {wantRejection: true},
+		`{"resume":{"action":"approve","subject":"Hello"}}`:   {wantConsent: true},
+		`{"resume":{"action":"cancel"}}`:                      {},
+		`{"resume":{"city":"reject"}}`:                        {},
+		`{"response":{"status":"Denied"}}`:                    {wantRejection: true},
+		`{"response":{"result":"{\"status\":\"rejected\"}"}}`: {wantRejection: true},
+		`{"response":{"result":{"approved":false}}}`:          {wantRejection: true},
+		`{"response":{"result":{"days":3}}}`:                  {},
+	}
+
+	for data, tc := range tests {
+		t.Run(data, func(t *testing.T) {
+			assert.Same(t, "Rejects", forms.Rejects(nil, [][]byte{[]byte(data)}), tc.wantRejection)
+			assert.Same(t, "Consents", forms.Consents(nil, [][]byte{[]byte(data)}), tc.wantConsent)
+		})
+	}
+}

@@ -50,7 +50,7 @@ type object = map[string]any
 
 var (
 	errNoDecision       = answerError("decision", "the agent asks for approval", "approve or reject")
-	errApprovalWithText = answerError("text", "an approval takes no text or file, which the agent may ignore",
+	errApprovalWithText = answerError("text", "an approval takes no text, value or file, which the agent may ignore",
 		"approve without it, or reject and give the reason")
 )
 
