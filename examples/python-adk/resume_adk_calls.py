@@ -151,8 +151,10 @@ def _is_tool_node(context: ToolContext) -> bool:
 
 
 def _call_id(context: ToolContext) -> str:
-    # A tool node gets a random id each time that it starts.
-    own_id = context.node_path if _is_tool_node(context) else context.function_call_id
+    own_id = context.function_call_id
+    if own_id is None or _is_tool_node(context):  # a tool node gets a random id each time that it starts
+        own_id = context.node_path
+
     return f"{_outer_call_id.get()}/{own_id}" if _is_nested(context.session.id) else own_id
 
 
@@ -160,7 +162,8 @@ async def _check_repetition(run: Run, tool: BaseTool, call_id: str) -> None:
     """Fails the run if a call would repeat work that isn't marked as safe to repeat."""
     own_reports = [report for _, report in run.earlier_reports if report.get("id") == call_id]
     has_node_run = bool(own_reports) and own_reports[-1].get("response") != as_json(PLACEHOLDER)
-    if not has_node_run and tool.name not in run.interrupted.values():
+    is_repetition = has_node_run or tool.name in run.interrupted.values()
+    if not is_repetition:
         return
 
     if not _is_repeatable(tool):
@@ -176,7 +179,8 @@ async def _check_repetition(run: Run, tool: BaseTool, call_id: str) -> None:
 
     # This report stands for the interrupted run. It has no id, because the next result must not close it.
     was_interrupted = run.interrupted.pop(call_id, None)
-    if was_interrupted and not isinstance(tool, AgentTool) and not _is_step(tool):
+    only_directs_work = isinstance(tool, AgentTool) or _is_step(tool)
+    if was_interrupted and not only_directs_work:
         await run.report("tool_call", {"id": "", "name": tool.name})
 
 

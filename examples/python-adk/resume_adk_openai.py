@@ -4,7 +4,7 @@
 """A model for OpenAI's chat completions. Use it instead of OpenAILlm. Other model classes don't need this file."""
 
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
 from functools import cached_property
 from typing import Any
 
@@ -13,7 +13,7 @@ from google.adk.models import LlmRequest, LlmResponse
 from google.genai.types import FinishReason
 from openai import AsyncOpenAI
 from openai.resources.chat import AsyncCompletions
-from openai.types.chat import ChatCompletionMessage
+from openai.types.chat import ChatCompletionMessage, ChatCompletionMessageCustomToolCall
 
 
 class OpenAIChat(OpenAILlm):
@@ -26,10 +26,12 @@ class OpenAIChat(OpenAILlm):
     @cached_property
     def _openai_client(self) -> AsyncOpenAI:
         client = super()._openai_client
-        client.chat.completions = _Completions(client)
+        client.chat.completions = _Completions(client)  # type: ignore[misc]  # replaces a cached property
         return client
 
-    async def generate_content_async(self, llm_request: LlmRequest, stream: bool = False) -> AsyncIterator[LlmResponse]:
+    async def generate_content_async(
+        self, llm_request: LlmRequest, stream: bool = False
+    ) -> AsyncGenerator[LlmResponse, None]:
         try:
             async for response in super().generate_content_async(llm_request, stream=False):
                 yield response
@@ -43,7 +45,8 @@ class _UnusableResponseError(Exception):
 
 
 class _Completions(AsyncCompletions):
-    async def create(self, *, messages: list[dict], **request: Any) -> Any:
+    # One signature replaces the library's overloads, because ADK always passes a list and never streams here.
+    async def create(self, *, messages: list[Any], **request: Any) -> Any:  # type: ignore[override]
         for message in messages:
             if isinstance(message.get("content"), list):
                 message["content"] = [_as_file_unless_image(part) for part in message["content"]]
@@ -71,6 +74,7 @@ def _check(message: ChatCompletionMessage) -> None:
 
     try:
         for call in message.tool_calls or []:
-            json.loads(call.function.arguments or "{}")
+            if not isinstance(call, ChatCompletionMessageCustomToolCall):
+                json.loads(call.function.arguments or "{}")
     except json.JSONDecodeError as error:
         raise _UnusableResponseError(FinishReason.MALFORMED_FUNCTION_CALL) from error

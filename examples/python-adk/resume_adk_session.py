@@ -4,6 +4,7 @@
 """Reads from an ADK session how far a run has come. It is a part of resume_adk.py."""
 
 from collections.abc import Sequence
+from typing import Any
 
 from google.adk import Event
 from google.adk.agents import InvocationContext, LlmAgent
@@ -22,7 +23,7 @@ class ResumableSessionService(DatabaseSessionService):
     Otherwise the task would complete without the work after a callback has changed the state.
     """
 
-    async def get_session(self, **query) -> Session | None:
+    async def get_session(self, **query: Any) -> Session | None:
         session = await super().get_session(**query)
         if session:
             _move_open_call_to_end(session.events)
@@ -35,9 +36,9 @@ class ResumableSessionService(DatabaseSessionService):
 
     async def hold_reply(self, session: Session, reply: Content, metadata: dict) -> bool:
         """Stores a reply and returns True if a parallel agent still waits for its own. They then continue together."""
-        ids = {part.function_response.id for part in reply.parts if part.function_response}
+        ids = {part.function_response.id for part in reply.parts or [] if part.function_response}
         questions = open_questions(session.events)
-        asked = next((question for question in questions if question.long_running_tool_ids & ids), None)
+        asked = next((event for event in questions if ids.intersection(event.long_running_tool_ids or ())), None)
         if asked is None:
             return False
 
@@ -69,6 +70,9 @@ class ResumableSessionService(DatabaseSessionService):
         )
 
         question = generate_request_confirmation_event(invocation, calls[-1], results)
+        if question is None:
+            return None
+
         question.custom_metadata = results.custom_metadata
         question.node_info = results.node_info
         question.isolation_scope = results.isolation_scope
@@ -88,11 +92,14 @@ def move_input_before_work(events: list[Event], invocation_id: str) -> None:
     Such an agent sees only what follows its input. ADK 2.17 doesn't store that, and after a crash adds it at the end.
     """
     node_input = events[-1]
-    if node_input.author != "user" or not node_input.node_info.path or node_input.get_function_responses():
+    is_from_user = node_input.author == "user"
+    is_node_input = is_from_user and node_input.node_info.path and not node_input.get_function_responses()
+    if not is_node_input:
         return
 
     for index, event in enumerate(events[:-1]):
-        if event.invocation_id == invocation_id and event.node_info.path == node_input.node_info.path:
+        is_earlier_work = event.invocation_id == invocation_id and event.node_info.path == node_input.node_info.path
+        if is_earlier_work:
             node_input.timestamp = event.timestamp
             events.insert(index, events.pop())
             return
@@ -100,8 +107,8 @@ def move_input_before_work(events: list[Event], invocation_id: str) -> None:
 
 def open_calls(events: Sequence[Event]) -> list[FunctionCall]:
     """Returns the calls of an invocation that may have begun, and have neither a result nor a question."""
-    calls = {}
-    unfinished = {}
+    calls: dict[str | None, FunctionCall] = {}
+    unfinished: dict[str | None, FunctionCall] = {}
 
     for event in events:
         for call in event.get_function_calls():
@@ -123,8 +130,8 @@ def open_questions(events: Sequence[Event]) -> list[Event]:
 
     These are requests for an approval, an input or a sign-in, and the calls of long-running tools.
     """
-    questions = []
-    answered = set()
+    questions: list[Event] = []
+    answered: set[str | None] = set()
 
     for event in reversed(events):
         if event.author == "user":
@@ -141,10 +148,11 @@ def open_questions(events: Sequence[Event]) -> list[Event]:
 
 def _held_call_id(question: FunctionCall) -> str | None:
     """Returns the id of the call that waits for an approval or a sign-in. Until then, a placeholder is its result."""
+    args = question.args or {}
     if question.name == SIGN_IN:
-        return question.args.get("functionCallId")
+        return args.get("functionCallId")
     if question.name == CONFIRMATION:
-        return question.args["originalFunctionCall"]["id"]
+        return args["originalFunctionCall"]["id"]
     return None
 
 
@@ -152,6 +160,7 @@ def _released_call_id(question: FunctionCall | None, reply: FunctionResponse) ->
     """Returns the id of the call that a reply starts."""
     if question is None:
         return None
-    if question.name == CONFIRMATION and not ToolConfirmation.from_response_dict(reply.response).confirmed:
-        return None
-    return _held_call_id(question)
+
+    response = reply.response or {}
+    is_rejected = question.name == CONFIRMATION and not ToolConfirmation.from_response_dict(response).confirmed
+    return None if is_rejected else _held_call_id(question)

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
-from typing import TypedDict
+from typing import TypedDict, TypeGuard, cast
 
 from a2a.server.tasks import TaskUpdater
 from a2a.types import Task
@@ -169,8 +169,11 @@ class CallLog:
 
             if self._is_open(call_id) and not is_from_retry:
                 self.report_output(self._calls[call_id], message)
-            elif not is_conversation and not self.has_calls_in(node_id, message.name):
-                call = Call(id=call_id, name=message.name, path=node_id, safe_to_repeat=False)
+                continue
+
+            is_unreported = not is_conversation and not self.has_calls_in(node_id, message.name)
+            if is_unreported:
+                call = Call(id=call_id, name=message.name or "", path=node_id, safe_to_repeat=False)
                 self._send([("tool_call", dict(call)), ("tool_result", _result(call, _describe_output(message)))])
 
     def _is_open(self, call_id: str) -> bool:
@@ -183,7 +186,7 @@ class CallLog:
         if kind == "tool_result":
             self._results[report["id"]] = report
         else:
-            self._calls[report["id"]] = report
+            self._calls[report["id"]] = cast(Call, report)
             self._results.pop(report["id"], None)
 
     def _send(self, reports: list[tuple[str, dict]]) -> Future:
@@ -210,7 +213,7 @@ def _is_forgotten(call: Call, finished_nodes: set[str]) -> bool:
     return len(nodes) > 1 and finished_nodes.isdisjoint(nodes)
 
 
-def _is_result(message: BaseMessage) -> bool:
+def _is_result(message: BaseMessage) -> TypeGuard[ToolMessage]:
     """Leaves out two stand-ins for a result: LangChain 1.7's rejection, and close_unfinished_task's unnamed one."""
     is_decision = message.additional_kwargs.get("lc_source") == "hitl_interrupt_decision"
     return isinstance(message, ToolMessage) and bool(message.name) and not is_decision

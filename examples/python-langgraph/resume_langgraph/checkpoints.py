@@ -6,6 +6,8 @@
 from dataclasses import dataclass
 
 from langchain_core.messages import AIMessage, BaseMessage, ToolCall, ToolMessage
+from langchain_core.runnables import RunnableConfig
+from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.graph.state import CompiledStateGraph
 
 
@@ -19,14 +21,17 @@ class Write:
     value: object
 
 
-async def task_writes(graph: CompiledStateGraph, config: dict) -> list[Write]:
+async def task_writes(graph: CompiledStateGraph, config: RunnableConfig) -> list[Write]:
     """Returns a task's writes, oldest first. The state can't replace them: it has earlier tasks, and no sub-agents."""
+    if not isinstance(graph.checkpointer, BaseCheckpointSaver):
+        raise ValueError("The graph has no checkpointer. Compile it with one.")
+
     checkpoints = [saved async for saved in graph.checkpointer.alist(config, filter=config["metadata"])]
 
     return [
         Write(saved.config["configurable"]["checkpoint_ns"], *write)
         for saved in reversed(checkpoints)
-        for write in saved.pending_writes
+        for write in saved.pending_writes or []
     ]
 
 

@@ -7,7 +7,9 @@ import inspect
 from collections.abc import Callable
 
 from langchain_core.language_models import BaseChatModel
+from langchain_core.runnables import Runnable
 from langgraph.graph.state import CompiledStateGraph
+from langgraph.prebuilt import ToolNode
 
 
 def reports_all_work(graph: CompiledStateGraph) -> bool:
@@ -21,16 +23,27 @@ def reports_all_work(graph: CompiledStateGraph) -> bool:
         return False
     if not graph.nodes.keys() <= {"__start__", "model", "tools", "HumanInTheLoopMiddleware.after_model"}:
         return False
-    if "tools" in graph.nodes and not _is_from_langchain(graph.nodes["tools"].bound._awrap_tool_call):
+
+    tools_node = graph.nodes.get("tools")
+    if tools_node and not _only_runs_tools(tools_node.bound):
+        return False
+
+    run_model = getattr(graph.nodes["model"].bound, "afunc", None)
+    if run_model is None:
         return False
 
     # LangChain 1.7 keeps these arguments of create_agent only in the closure of the model's node.
-    match inspect.getclosurevars(graph.nodes["model"].bound.afunc).nonlocals:
+    match inspect.getclosurevars(run_model).nonlocals:
         case {"model": BaseChatModel() as model, "default_tools": tools, "awrap_model_call_handler": None}:
             settings = {**getattr(model, "model_kwargs", {}), **(getattr(model, "extra_body", None) or {})}
             has_built_in_tools = "tools" in settings or any(isinstance(tool, dict) for tool in tools)
-            return not (has_built_in_tools or model.callbacks or getattr(model, "mcp_servers", None))
+            can_work_unreported = has_built_in_tools or model.callbacks or getattr(model, "mcp_servers", None)
+            return not can_work_unreported
     return False
+
+
+def _only_runs_tools(node: Runnable) -> bool:
+    return isinstance(node, ToolNode) and _is_from_langchain(node._awrap_tool_call)
 
 
 def _is_from_langchain(wrapper: Callable | None) -> bool:

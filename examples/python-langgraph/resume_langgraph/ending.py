@@ -50,7 +50,8 @@ def answer(state: StateSnapshot, writes: list[Write]) -> str:
 def close_unfinished_task(state: StateSnapshot) -> list[BaseMessage]:
     """Closes the turn of a canceled or failed task. Providers refuse a conversation with an open tool call."""
     calls = open_calls(state.values.get("messages", []))
-    if not calls and not state.next:
+    is_unfinished = calls or state.next
+    if not is_unfinished:
         return []
 
     results = [ToolMessage("This call may or may not have run.", tool_call_id=call["id"]) for call in calls]

@@ -3,12 +3,15 @@
 
 """Runs a graph for a task's message, until it asks a question or ends."""
 
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from typing import cast
 
 from a2a.server.agent_execution import AgentExecutor, RequestContext
 from a2a.server.events import EventQueue
 from a2a.server.tasks import TaskUpdater
 from a2a.types import Part
+from langchain_core.runnables import RunnableConfig
 from langgraph.errors import GraphRecursionError, is_invalid_resume
 from langgraph.graph.state import CompiledStateGraph
 from langgraph.prebuilt import ToolNode
@@ -37,27 +40,46 @@ class GraphExecutor(AgentExecutor):
         self.graph = graph
 
     async def execute(self, context: RequestContext, event_queue: EventQueue) -> None:
-        updater = TaskUpdater(event_queue, context.task_id, context.context_id)
+        updater = _updater(context, event_queue)
         try:
             await _Execution(self.graph, context, updater).handle_message()
         except TaskError as error:
             await updater.failed(updater.new_agent_message([Part(text=str(error))]))
 
     async def cancel(self, context: RequestContext, event_queue: EventQueue) -> None:
-        await TaskUpdater(event_queue, context.task_id, context.context_id).cancel()
+        await _updater(context, event_queue).cancel()
+
+
+def _updater(context: RequestContext, event_queue: EventQueue) -> TaskUpdater:
+    if context.task_id is None:
+        raise ValueError("The request has no task id.")
+    if context.context_id is None:
+        raise ValueError("The request has no context id.")
+
+    return TaskUpdater(event_queue, context.task_id, context.context_id)
 
 
 class _Execution:
     """Handles one message: a task's first, a reply, or either of them again after a crash."""
 
     def __init__(self, graph: CompiledStateGraph, context: RequestContext, updater: TaskUpdater) -> None:
+        if context.current_task is None:
+            raise ValueError("The request has no task. Wrap GraphExecutor in Resumable.")
+        if context.message is None:
+            raise ValueError("The request has no message.")
+
         self.graph = graph
         self.context = context
+        self.task = context.current_task
+        self.message = context.message
         self.updater = updater
-        self.log = CallLog(context.current_task, updater)
+        self.log = CallLog(self.task, updater)
 
         # LangGraph copies the tag to each checkpoint. A mark in `messages` would be lost when they are summarized.
-        self.config = {"configurable": {"thread_id": context.context_id}, "metadata": {TAG: context.task_id}}
+        self.config: RunnableConfig = {
+            "configurable": {"thread_id": context.context_id},
+            "metadata": {TAG: context.task_id},
+        }
 
     async def handle_message(self) -> None:
         token = current_log.set(self.log)
@@ -69,7 +91,7 @@ class _Execution:
             current_log.reset(token)
 
         if state.interrupts:
-            await ask(self.updater, self.context.current_task, state.interrupts[0])
+            await ask(self.updater, self.task, state.interrupts[0])
             return
 
         text = answer(state, await task_writes(self.graph, self.config))
@@ -80,19 +102,20 @@ class _Execution:
         earlier = await self._last_checkpoint()
         ending = close_unfinished_task(earlier) if earlier else []
 
-        return await self._run({"messages": [*ending, human_message(self.context.message)]})
+        return await self._run({"messages": [*ending, human_message(self.message)]})
 
     async def _continue(self) -> StateSnapshot:
         state = await self.graph.aget_state(self.config)
-        if state.metadata.get(TAG) != self.context.task_id:
+        metadata = state.metadata or {}
+        if metadata.get(TAG) != self.context.task_id:
             raise TaskError("A later task has taken over the conversation. Create a new job.")
 
         # A sub-agent may have used the reply before the crash. Only a run without it shows which question is open.
-        if is_resumed(self.context) or not follows_question(self.context.current_task):
+        if is_resumed(self.context) or not follows_question(self.task):
             await self._recover_from_crash(state)
             state = await self._run(None)
 
-        command = resume_command(self.context.current_task, self.context.message, state.interrupts)
+        command = resume_command(self.task, self.message, state.interrupts)
         if command is None:
             return state
 
@@ -121,14 +144,18 @@ class _Execution:
 
     def _is_plain(self, name: str) -> bool:
         node = self.graph.nodes.get(name)
-        return not name.endswith(".after_model") and not (node and isinstance(node.bound, ToolNode))
+        is_tool_node = node is not None and isinstance(node.bound, ToolNode)
+        return not (is_tool_node or name.endswith(".after_model"))
 
     async def _run(self, graph_input: dict | Command | None) -> StateSnapshot:
         """Runs the graph until it stops. With None, it continues from its checkpoint, and repeats any open question."""
         self.log.begin_run()
 
         # By default, a tool can start before the model's decision to call it is stored.
-        events = self.graph.astream(graph_input, self.config, stream_mode="tasks", subgraphs=True, durability="sync")
+        stream = self.graph.astream(graph_input, self.config, stream_mode="tasks", subgraphs=True, durability="sync")
+
+        # LangGraph declares an iterator of dicts, but with subgraphs=True this is a generator of pairs.
+        events = cast(AsyncGenerator[tuple[tuple[str, ...], dict], None], stream)
         try:
             async with aclosing(events):
                 async for _namespace, node in events:

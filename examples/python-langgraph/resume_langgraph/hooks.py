@@ -77,11 +77,11 @@ class _NoCheckpoint:
         return iter(())
 
 
-BaseTool.arun = _reported_arun
-BaseTool.run = _reported_run
+BaseTool.arun = _reported_arun  # type: ignore[method-assign, assignment]  # patches every tool
+BaseTool.run = _reported_run  # type: ignore[method-assign, assignment]  # patches every tool
 
 # langchain-core 1.9 prints a result with str() if json.dumps can't encode it, which hides a status such as "declined".
-base._stringify = json_text
+base._stringify = json_text  # type: ignore[assignment]  # only the parameter's name differs
 
 # With durability="sync", LangGraph 1.3 raises an AttributeError in a sub-agent that has checkpointer=False.
-PregelLoop._put_checkpoint_fut = _NoCheckpoint()
+PregelLoop._put_checkpoint_fut = _NoCheckpoint()  # type: ignore[assignment]  # LangGraph only waits for it

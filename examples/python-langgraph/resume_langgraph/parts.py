@@ -6,8 +6,8 @@
 import base64
 import json
 
+from a2a.helpers import get_data_parts
 from a2a.types import Message, Part
-from google.protobuf.json_format import MessageToJson
 from langchain_core.messages import HumanMessage
 from pydantic_core import to_json
 
@@ -35,12 +35,13 @@ def part_data(part: Part) -> object:
         number = float(text)
         return int(number) if number.is_integer() else number
 
-    return json.loads(MessageToJson(part.data), parse_float=parse_number)
+    [value] = get_data_parts([part])
+    return json.loads(json.dumps(value), parse_float=parse_number)
 
 
 def human_message(message: Message) -> HumanMessage:
     """Returns a user's message for the model. Its content is a string unless it has attachments."""
-    attachments = [_attachment(part) for part in message.parts if _is_attachment(part)]
+    attachments: list[str | dict] = [_attachment(part) for part in message.parts if _is_attachment(part)]
     if not attachments:
         return HumanMessage(message_text(message))
 

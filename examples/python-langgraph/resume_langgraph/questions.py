@@ -45,7 +45,7 @@ def resume_command(task: Task, reply: Message, interrupts: tuple[Interrupt, ...]
     # Words never reach a graph's own code, because `if interrupt(...)` takes "no" for a yes.
     calls = _calls_to_approve(interrupt)
     decision = _decision(reply)
-    if not calls or not decision:
+    if not (calls and decision):
         return None
 
     is_batched = "action_requests" in interrupt.value
