@@ -105,6 +105,8 @@ type traits struct {
 	promisesInCard bool
 	// shortensRetention makes that card promise only a second, from the agent's first message on.
 	shortensRetention bool
+	// mayForget lets a random schedule restart the agent, which then loses its tasks.
+	mayForget bool
 	// lookup is BestEffort if empty.
 	lookup     v1alpha1.LookupMode
 	cantCancel bool
@@ -171,10 +173,8 @@ type agent struct {
 	// throttled are the requests that the rate limit has refused.
 	throttled []request
 	// harmed are the messages whose outcome a fault outside the operator has obscured.
-	harmed []request
-	// failedPolls are the times at which a poll got an error response.
-	failedPolls []time.Time
-	contacts    []contact
+	harmed   []request
+	contacts []contact
 }
 
 // startAgent starts an agent. The operator learns of it when register creates its RemoteAgent.

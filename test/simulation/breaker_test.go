@@ -87,7 +87,9 @@ var breakerScenarios = map[string]func(*world){
 
 		a.submitBatch(books, 5, script{Name: "pay", Work: time.Minute}, safeToRepeat)
 
-		// The oracle checks that all five jobs end, and that none stays queued while the agent is below its task limit.
+		time.Sleep(15 * time.Minute) // each resend waits for the attemptTimeout
+		a.expectStartedTasks(5)
+		a.expectOpenTasks(0)
 	},
 	"lost responses open no breaker if the tasks are found": func(w *world) {
 		a := w.setUp(traits{})
@@ -182,7 +184,7 @@ func isPoison(c call) bool {
 // expectPromptStart submits a job, and checks that nothing holds it back.
 func (a *agent) expectPromptStart(namespace, name string) {
 	a.submit(namespace, script{Name: name, Work: time.Minute})
-	time.Sleep(showsWithin)
+	time.Sleep(10 * time.Second)
 
 	a.w.expect(a.hasStarted(name), "%s is still %s; want its task to have begun", name, describe(a.w.get(namespace, name)))
 }

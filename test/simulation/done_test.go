@@ -4,8 +4,6 @@
 package simulation
 
 import (
-	"cmp"
-	"net/http"
 	"regexp"
 	"slices"
 	"time"
@@ -51,26 +49,26 @@ func (h *history) checkWorkShows(j *job) {
 	}
 }
 
-// checkWorkLooksSent checks that a job doesn't report its message as unsent if a task has that message.
+// checkWorkLooksSent checks that a job doesn't report its message as unsent if a task has that message, and either the
+// job itself has sent it, or one that was deleted before the job's creation. A forced retry discards that record.
 func (h *history) checkWorkLooksSent(j *job, v *version, t *task) {
 	d := v.delegation
-	if !looksUnsent(d) || !h.hasSameContent(t, d, v.at) {
+	isDiscarded := d.Spec.RetryRequest != nil && d.Spec.RetryRequest.Force
+	if !looksUnsent(d) || !h.hasSameContent(t, d, v.at) || isDiscarded {
 		return
 	}
 
-	broken := promiseDone
-	if h.senderOf(t) != j {
-		broken = promiseStaysUsed
+	const format = "%s is %s and unsent at %s, although task %s has its message"
+	sender := h.senderOf(t)
+	switch {
+	case sender == j:
+		h.violate(promiseDone, format, j, describe(d), h.when(v.at), t.id)
+	case hasInheritedAttempt(d) || sender.isGoneAt(j.created()):
+		h.violate(promiseStaysUsed, format, j, describe(d), h.when(v.at), t.id)
 	}
-
-	e := cmp.Or(excuseForFalseRefusal(t, v.at), excuseNoRecord.when(!h.isOnRecord(t, j, v)))
-	h.violateUnless(e, broken, "%s is %s and unsent at %s, although task %s has its message", j, describe(d), h.when(v.at), t.id)
 }
 
-// excuseForFalseRefusal allows for a gateway that rejects a message after forwarding it. The operator has to believe it.
-func excuseForFalseRefusal(t *task, at time.Time) excuse {
-	return excuseFalseRefusal.when(t.agent.hasRefused(t.messageID, http.StatusBadRequest, at))
-}
+func (j *job) isGoneAt(at time.Time) bool { return j.created().Before(at) && j.at(at) == nil }
 
 // findWork returns the latest task before a time that has the id of a job's current message, whichever Delegation has
 // sent it. It returns nil if there is none.
@@ -128,45 +126,16 @@ func looksUnsent(d *v1alpha1.Delegation) bool {
 	return isCurrent && (delivery == "" || delivery == v1alpha1.DeliveryNotAccepted)
 }
 
-// isOnRecord reports whether a version of a job can tell from its journal or from a receipt that a task's message was
-// sent. A retry that a user requests begins a new journal.
-func (h *history) isOnRecord(t *task, j *job, v *version) bool {
-	d := v.delegation
-	if d.Spec.RetryRequest != nil {
-		return false
-	}
-	if h.senderOf(t) == j || hasInheritedAttempt(d) {
-		return readAttempt(d) > 0
-	}
-
-	// A crash may come between the end in the journal and that in the status.
-	decided := cmp.Or(j.findFirst(hasEndInJournal), v)
-
-	// A job waits for the receipt of a holder that is being deleted, unless it is canceled. Of any other, it is a copy.
-	for _, other := range h.listJobsWithID(t.messageID) {
-		holder := other.at(h.noticedBy(decided.at))
-		if other != j && holder != nil && d.Status.Reason() == v1alpha1.ReasonMessageIDInUse {
-			return holder.DeletionTimestamp != nil && !d.Spec.Cancel
-		}
-	}
-
-	return slices.ContainsFunc(h.versions, func(receipt *version) bool {
-		isInNamespace := receipt.key.resource == receipts && receipt.key.namespace == d.Namespace
-		return isInNamespace && receipt.field("spec.messageId").Str == d.Spec.MessageID && h.findVersion(receipt.key, v.at) != nil
-	})
-}
-
 // checkAdviceAdmitsRepetition checks the step that describe suggests for a job that has just ended, if its task has
 // completed or still may.
 func (h *history) checkAdviceAdmitsRepetition(v *version, t *task) {
 	isUnsuccessful := !t.isOpenAt(v.at) && t.stepAt(v.at).state != completed
-	if isUnsuccessful || t.isRepeated || !isFollowing(v.delegation, t) {
+	if isUnsuccessful || !isFollowing(v.delegation, t) {
 		return
 	}
 
 	next := screen.NextStep(state.Prompt{}, v.delegation, h.listDelegations(v.key.namespace, v.at))
 	if startsWork.MatchString(next.Advice+next.Command) && !admitsRepetition.MatchString(next.Advice) {
-		h.violateUnless(excuseForFalseRefusal(t, v.at), promiseDone,
-			"%s is %s at %s, and suggests %q despite task %s", v.key, describe(v.delegation), h.when(v.at), next, t.id)
+		h.violate(promiseDone, "%s is %s at %s, and suggests %q despite task %s", v.key, describe(v.delegation), h.when(v.at), next, t.id)
 	}
 }

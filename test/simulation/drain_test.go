@@ -124,14 +124,14 @@ var drainScenarios = map[string]func(*world){
 	},
 
 	"a refusal counts although another manager has reported the attempt as in doubt": func(w *world) {
-		w.changeFaults(func(f *faults) { f.hasRivalManagers = true })
 		w.startManager()
 		a := w.setUp(onlyResponds)
 		a.refuseMessages(http.StatusTooManyRequests, time.Minute)
 
 		a.submit(books, script{Name: "pay", Work: time.Minute})
 
-		// The oracle checks that the job ends, and never becomes Unknown.
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		w.expectNoDoubt()
 	},
 
 	"a leader that can't renew its Lease keeps working": func(w *world) {

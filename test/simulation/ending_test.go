@@ -38,9 +38,9 @@ var endingScenarios = map[string]func(*world){
 		a := w.setUp(traits{cantCancel: true})
 
 		a.schedule(books, script{Name: "nightly", Work: time.Second, Questions: 1}, v1alpha1.ConcurrencyReplace)
-		time.Sleep(5 * time.Minute) // two runs are due, and the second has to replace the first
+		time.Sleep(7 * time.Minute) // three runs are due, and each has to replace the one before it
 
-		// The oracle checks that the schedule keeps creating runs, and that they all end.
+		a.expectStartedTasks(3)
 	},
 	"user can end a job whose task the agent has lost": func(w *world) {
 		a := w.setUp(traits{reportsLostAsInternal: true, limits: limitTo(1)})
@@ -94,7 +94,7 @@ var endingScenarios = map[string]func(*world){
 
 		a.submit(books, script{Name: "plain", Work: time.Second})
 
-		// The oracle checks that "plain" doesn't stay queued while "secret" waits for the store.
+		w.expectWithinSeconds("plain", v1alpha1.ReasonCompleted)
 	},
 	"end that was seen survives an outage of the store and a restart of the agent": func(w *world) {
 		a := w.setUp(traits{})
@@ -113,7 +113,8 @@ var endingScenarios = map[string]func(*world){
 
 		w.run("kubectl delegation cancel -n books -l batch=pay")
 
-		// The oracle checks that no queued job takes the capacity that the first cancels free.
+		time.Sleep(time.Minute) // all jobs end
+		a.expectStartedTasks(2)
 	},
 	"deleting a batch starts none of it": func(w *world) {
 		a := w.setUp(traits{limits: limitTo(2)})
@@ -122,7 +123,8 @@ var endingScenarios = map[string]func(*world){
 
 		w.run("kubectl delete delegation -n books -l batch=pay")
 
-		// The oracle checks that no queued job takes the capacity that the first deletions free.
+		time.Sleep(time.Minute) // all jobs end
+		a.expectStartedTasks(2)
 	},
 	"canceling a draft doesn't send its refinement": func(w *world) {
 		a := w.setUp(traits{})
@@ -161,7 +163,8 @@ var endingScenarios = map[string]func(*world){
 
 		a.submit(books, script{Name: "pay", Work: time.Second})
 
-		// The oracle checks that the message isn't sent into the outage, where it would be in doubt, and that the job ends.
+		w.expectEnd(books, "pay", time.Minute, v1alpha1.PhaseCompleted)
+		a.expectArrivals(1)
 	},
 	"job reports the second task of a repeated message": func(w *world) {
 		a := w.setUp(traits{})
@@ -169,7 +172,11 @@ var endingScenarios = map[string]func(*world){
 
 		a.submit(books, script{Name: "pay", Work: 8 * time.Second})
 
-		// The oracle checks that the status reports the duplicate task.
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		duplicates := w.get(books, "pay").Status.Delivery.Duplicates
+		w.expect(len(duplicates) == 1, "the job reports the duplicates %v; want one", duplicates)
+		a.expectTasks("pay", canceled, completed)
+		w.expectBroken(promiseNoResend, promiseConsent)
 	},
 	"a job doesn't wait forever for a duplicate task that can't be canceled": func(w *world) {
 		a := w.setUp(traits{cantCancel: true})
@@ -178,6 +185,7 @@ var endingScenarios = map[string]func(*world){
 		a.submit(books, script{Name: "pay", Work: 8 * time.Second, Questions: 1, Failures: 2}, withRetries(1)) // either task would fail
 
 		// The oracle checks that the job ends, although nobody replies to the duplicate.
+		w.expectBroken(promiseNoResend)
 	},
 	"job that waits for its retry keeps its position in the context": func(w *world) {
 		a := w.setUp(traits{})

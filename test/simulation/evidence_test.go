@@ -4,12 +4,9 @@
 package simulation
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -178,10 +175,6 @@ func expectsPayment(d *v1alpha1.Delegation) bool {
 	return text == "" || text == textEvidence.expectation().Text
 }
 
-func (t traits) neverShowsHistory() bool {
-	return t.hidesHistory || (t.respondsWithoutHistory && t.failsPolls)
-}
-
 // hasUnmetExpectation reports whether a job has failed although the agent has reported success.
 func hasUnmetExpectation(d *v1alpha1.Delegation) bool {
 	return d.Status.Reason() == v1alpha1.ReasonExpectationNotMet || isApprovalRejected(d)
@@ -250,8 +243,7 @@ func (h *history) checkAgentsWord(j *job, v *version) {
 	}
 
 	if t.isRejected() || t.hasToolError() {
-		e := excuseNoHistory.when(t.agent.neverShowsHistory())
-		h.violateUnless(e, promiseEvidence, "%s succeeds at %s, although its tool returns %v", j, h.when(v.at), t.payment())
+		h.violate(promiseEvidence, "%s succeeds at %s, although its tool returns %v", j, h.when(v.at), t.payment())
 	}
 }
 
@@ -260,16 +252,14 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	d := v.delegation
 	ranExpectedTool := expectsTool(d) && t.hasRunToolAt(v.at)
 
-	var isTrue, needsHistory bool
+	var isTrue bool
 	switch d.Status.Reason() {
 	case v1alpha1.ReasonExpectationNotMet:
 		isTrue = !t.hasPaidAt(v.at) || !expectsPayment(d)
-		needsHistory = true
 	case v1alpha1.ReasonApprovalRejected:
 		isTrue = t.isRejected() && !ranExpectedTool
 	case v1alpha1.ReasonFailedAfterWork:
 		isTrue = t.hasCalledToolIn(t.stepAt(v.at).state) || t.isRejected()
-		needsHistory = expectsTool(d)
 	case v1alpha1.ReasonFailed:
 		isTrue = !ranExpectedTool
 	case v1alpha1.ReasonDeadlineExceeded:
@@ -278,21 +268,9 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 		return
 	}
 
-	if isTrue {
-		return
+	if !isTrue {
+		h.violate(promiseTruth, "the tool of task %s returns %v, and %s says at %s: %s", t.id, t.payment(), j, h.when(v.at), d.Status.Message())
 	}
-
-	e := cmp.Or(
-		excuseForgottenTask.when(h.mayMissEvidence(j, t, v)),
-		excuseNoHistory.when(needsHistory && t.agent.neverShowsHistory()),
-	)
-	h.violateUnless(e, promiseTruth,
-		"the tool of task %s returns %v, and %s says at %s: %s", t.id, t.payment(), j, h.when(v.at), d.Status.Message())
-}
-
-// mayMissEvidence reports whether the operator had seen a task complete, and couldn't read its results before the agent lost it.
-func (h *history) mayMissEvidence(j *job, t *task, v *version) bool {
-	return t.isForgottenAt(v.at) && j.findFirst(isUnstored) != nil
 }
 
 // checkNoRerun checks that only a user's force begins a retry or an attempt after the agent has reported success.
@@ -317,41 +295,4 @@ func (h *history) checkNoRerun(j *job, old *v1alpha1.Delegation, v *version) {
 // hasTaskFor reports whether an agent had a task for a messageId when a version was written.
 func (h *history) hasTaskFor(messageID string, v *version) bool {
 	return slices.ContainsFunc(h.tasks, func(t *task) bool { return t.messageID == messageID && t.began().Before(v.at) })
-}
-
-// checkWorkIsNotRepeated checks that a task which retries one whose tool has paid has a user's consent. It compares
-// the agent's ledger, because a restore or a receipt may have taken the earlier task out of the status.
-func (h *history) checkWorkIsNotRepeated(t *task, earlier []*task) {
-	for _, previous := range earlier {
-		isRetried := previous.agent == t.agent && nextRetryID(previous.messageID) == t.messageID
-		if !isRetried || !previous.hasPaidAt(t.began()) {
-			continue
-		}
-
-		sender := h.senderOf(t)
-		e := cmp.Or(
-			excuseForced.when(h.wasForced(previous.messageID, t.began())),
-			excuseSafeToRepeat.when(mayRunTwice(sender.last())),
-			excuseRepeated.when(previous.isRepeated),
-		)
-		h.violateUnless(e, promiseWorkOnce, "%s starts task %s at %s, although %s has paid", sender, t.id, h.when(t.began()), previous.id)
-	}
-}
-
-// nextRetryID returns the messageId of the retry that follows a message.
-func nextRetryID(messageID string) string {
-	base, suffix, _ := strings.Cut(messageID, "-retry-")
-	number, _ := strconv.Atoi(suffix) // 0 for the first message
-	return fmt.Sprintf("%s-retry-%d", base, number+1)
-}
-
-// wasForced reports whether a user has forced the retry of a message before a time.
-func (h *history) wasForced(messageID string, before time.Time) bool {
-	return slices.ContainsFunc(h.jobs, func(j *job) bool {
-		forced := j.findFirst(func(d *v1alpha1.Delegation) bool {
-			request := d.Spec.RetryRequest
-			return request != nil && request.Force && request.MessageID == messageID
-		})
-		return forced != nil && forced.at.Before(before)
-	})
 }

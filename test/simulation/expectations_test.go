@@ -116,6 +116,42 @@ func (a *agent) expectOpenTasks(want int) {
 	a.w.expect(got == want, "%d tasks are open; want %d", got, want)
 }
 
+// expectPeakTasks expects the highest number of tasks that have worked at the same time.
+func (a *agent) expectPeakTasks(want int) {
+	peak := 0
+	for _, t := range a.listTasks(anyTask) {
+		concurrent := a.listTasks(func(other *task) bool { return other.stepAt(t.began()).state == working })
+		peak = max(peak, len(concurrent))
+	}
+
+	a.w.expect(peak == want, "up to %d tasks have worked at the same time; want %d", peak, want)
+}
+
+func (a *agent) expectNoThrottling() {
+	_, throttled := a.listRequests()
+	a.w.expect(len(throttled) == 0, "the rate limit has refused %d requests; want none", len(throttled))
+}
+
+// expectNoDoubt expects that no message has been Unknown so far. The oracle checks that only if there was no fault.
+func (w *world) expectNoDoubt() {
+	h := w.readHistory()
+	h.checkNoDoubt()
+
+	for _, v := range h.violations {
+		w.report(v)
+	}
+}
+
+// awaitTaskOf waits for up to ten minutes until the first task of a job has begun.
+func (a *agent) awaitTaskOf(name string) {
+	deadline := time.Now().Add(10 * time.Minute)
+	for !a.hasStarted(name) && time.Now().Before(deadline) {
+		time.Sleep(100 * time.Millisecond)
+	}
+
+	a.w.expect(a.hasStarted(name), "no task has begun for %s", name)
+}
+
 func (a *agent) expectArrivals(want int) {
 	got := len(a.listArrivals())
 	a.w.expect(got == want, "%d messages have reached %s; want %d", got, a.key.name, want)

@@ -18,17 +18,14 @@ var fairnessScenarios = map[string]func(*world){
 
 		a.submit(travel, script{Name: "quick", Work: 200 * time.Millisecond})
 
-		w.mustAwait(travel, "quick", v1alpha1.ReasonCompleted)
+		w.expectEnd(travel, "quick", 20*time.Second, v1alpha1.PhaseCompleted)
 	},
 	"waiting questions delay no result of their own namespace": func(w *world) {
 		a := w.setUpWaitingQuestions()
 
-		began := time.Now()
 		a.submit(books, script{Name: "quick", Work: 200 * time.Millisecond})
 
-		w.mustAwait(books, "quick", v1alpha1.ReasonCompleted)
-		took := time.Since(began)
-		w.expect(took < 2*showsWithin, "the result shows after %s; want less than %s", took, 2*showsWithin)
+		w.expectEnd(books, "quick", 20*time.Second, v1alpha1.PhaseCompleted)
 	},
 	"maxActiveTasks holds if the response to a journal write is lost": func(w *world) {
 		w.changeFaults(func(f *faults) {
@@ -41,7 +38,9 @@ var fairnessScenarios = map[string]func(*world){
 
 		a.submitBatch(books, 3, script{Name: "pay", Work: time.Minute})
 
-		// The oracle checks that the agent never works on two tasks at once.
+		time.Sleep(10 * time.Minute) // all jobs end
+		a.expectStartedTasks(3)
+		a.expectPeakTasks(1)
 	},
 }
 

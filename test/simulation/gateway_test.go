@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -26,9 +25,8 @@ var outcomeUnknown = fmt.Sprintf(`"error":{"code":%d,"message":"the outcome is u
 
 // gateway has the faults of what stands in front of the agent.
 type gateway struct {
-	// From downSince until downUntil the gateway responds with status, and the agent gets nothing.
+	// Until downUntil the gateway responds with status, and the agent gets nothing.
 	status    int
-	downSince time.Time
 	downUntil time.Time
 	// retryAfter is the Retry-After header of these responses, if any.
 	retryAfter string
@@ -61,8 +59,6 @@ type gateway struct {
 type page struct {
 	status  int
 	matches func(call) bool
-	// downSince is since when the page has been an outage for all calls; zero if it isn't one.
-	downSince time.Time
 }
 
 func (p page) intercepts(c call) bool { return p.status != 0 && p.matches(c) }
@@ -86,8 +82,6 @@ type arrival struct {
 	metadata gjson.Result
 	at       time.Time
 	isReply  bool
-	// downSince is since when the gateway had responded to everything with 503 or a login page; zero if it was up.
-	downSince time.Time
 }
 
 // gatewayResponse is what becomes of a call.
@@ -108,10 +102,6 @@ type gatewayResponse struct {
 
 // field returns the value at a path in the JSON-RPC response.
 func (r gatewayResponse) field(path string) gjson.Result { return gjson.Get("{"+r.member+"}", path) }
-
-func (r gatewayResponse) isError() bool {
-	return r.status != http.StatusOK || r.isPage || strings.HasPrefix(r.member, `"error"`)
-}
 
 // isInconclusive reports whether the response leaves open what the agent has done.
 func (r gatewayResponse) isInconclusive() bool {
@@ -150,8 +140,6 @@ func (a *agent) setPage(status int, matches func(call) bool) {
 // requireLogin puts a login page before the agent, and returns when it is gone.
 func (a *agent) requireLogin(status int, duration time.Duration) {
 	a.setPage(status, anyCall)
-	a.changeGateway(func(g *gateway) { g.page.downSince = time.Now() })
-
 	time.Sleep(duration)
 	a.setPage(0, nil)
 }
@@ -172,7 +160,6 @@ func (a *agent) beginOutage(status int, duration time.Duration, refusesOnlyMessa
 
 	a.changeGateway(func(g *gateway) {
 		g.status = status
-		g.downSince = time.Now()
 		g.downUntil = time.Now().Add(duration)
 		g.refusesOnlyMessages = refusesOnlyMessages
 	})
@@ -236,9 +223,6 @@ func (a *agent) exchange(ctx context.Context, c call, lost loss) gatewayResponse
 	}
 
 	a.recordHarm(arrived, response)
-	if response.isError() {
-		a.recordFailedPoll(c)
-	}
 	return response
 }
 
@@ -297,7 +281,6 @@ func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response 
 
 func (a *agent) refuseThrottled(out http.ResponseWriter, c call, retryAfter time.Duration) {
 	a.w.log(a.key.name, "%s %s exceeds the rate limit", c.method, c.subject())
-	a.recordFailedPoll(c)
 	a.recordContact(c, gatewayResponse{status: http.StatusTooManyRequests})
 
 	out.Header().Set("Retry-After", strconv.Itoa(int(retryAfter/time.Second)+1))
@@ -393,15 +376,8 @@ func (a *agent) deliver(c call) (result any, code int) {
 	a.w.log(a.key.name, "the gateway repeats message %s", c.subject())
 	a.gateway.repeats--
 
-	earlierTasks := len(a.tasks)
 	a.handle(c)
-	result, code = a.handle(c)
-
-	if started := a.tasks[earlierTasks:]; len(started) == 2 {
-		started[0].isRepeated = true
-		started[1].isRepeated = true
-	}
-	return result, code
+	return a.handle(c)
 }
 
 func encodeMember(result any, code int) string {
@@ -413,40 +389,13 @@ func encodeMember(result any, code int) string {
 
 // recordArrival notes a message. The caller holds the mutex.
 func (a *agent) recordArrival(c call) {
-	arrived := arrival{
+	a.arrivals = append(a.arrivals, arrival{
 		messageID: c.subject(),
 		message:   c.params.Get("message"),
 		metadata:  c.params.Get("metadata"),
 		at:        time.Now(),
 		isReply:   c.isReply(),
-		downSince: a.gateway.page.downSince,
-	}
-
-	g := &a.gateway
-	isDownForAll := g.isDownFor(c) && !g.refusesOnlyMessages
-	if isDownForAll && g.status == http.StatusServiceUnavailable {
-		arrived.downSince = g.downSince
-	}
-
-	a.arrivals = append(a.arrivals, arrived)
-}
-
-// recordFailedPoll notes a call that gets an error response, if it is a poll.
-func (a *agent) recordFailedPoll(c call) {
-	if !a.isPoll(c) {
-		return
-	}
-
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.failedPolls = append(a.failedPolls, time.Now())
-}
-
-// hasFailedPoll reports whether a poll got an error response during an interval.
-func (a *agent) hasFailedPoll(from, to time.Time) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.ContainsFunc(a.failedPolls, func(at time.Time) bool { return at.After(from) && at.Before(to) })
+	})
 }
 
 // recordHarm notes a message whose response is lost, late or inconclusive. If the operator hangs up early, that is its
@@ -463,6 +412,8 @@ func (a *agent) recordHarm(r request, response gatewayResponse) {
 	if !isHarmed {
 		return
 	}
+
+	a.w.disturbFor(0)
 
 	a.mu.Lock()
 	defer a.mu.Unlock()

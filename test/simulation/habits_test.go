@@ -21,6 +21,8 @@ type team struct {
 	agent     *agent
 	namespace string
 	name      string
+	// hasFaults is false on an ordinary day, on which every agent responds in time.
+	hasFaults bool
 }
 
 // habits are the ways in which teams use the operator. One that is listed twice is twice as likely.
@@ -42,6 +44,8 @@ var habits = []func(team){
 	team.renameChain,
 	team.stopHangingSends,
 	team.stopLongJob,
+	team.resendBlindly,
+	team.resendBlindly,
 }
 
 func (t team) inventScript(name string) script {
@@ -49,7 +53,7 @@ func (t team) inventScript(name string) script {
 	if t.agent.holdsResponse && t.chance(40) {
 		longest = defaultAttemptTimeout - 10*time.Second
 	}
-	if t.agent.mayOutlastAnAttempt() && t.chance(10) {
+	if t.hasFaults && t.agent.mayOutlastAnAttempt() && t.chance(10) {
 		longest = 20 * time.Minute
 	}
 
@@ -73,7 +77,22 @@ func (t team) inventScript(name string) script {
 			s.ToolFault = pick(d, noToolFault, toolErrs, toolRaises)
 		}
 	}
+
+	s.HasLargeResult = s.HasLargeResult && t.mayUseStore(s)
 	return s
+}
+
+// mayUseStore reports whether a job's result may need a store. Evidence that waits for the store is lost if the agent
+// forgets its task meanwhile.
+func (t team) mayUseStore(s script) bool { return s.Evidence == noEvidence || !t.agent.mayForget }
+
+// inContextOf returns the option for the team's context. Only a single leader keeps the order within a context, so
+// beside rival managers each job has a context of its own.
+func (t team) inContextOf(s script) option {
+	if t.w.readFaults().hasRivalManagers {
+		return inContext("c-" + s.Name)
+	}
+	return inContext("c-" + t.name)
 }
 
 // mayOutlastAnAttempt reports whether the agent may block beyond an attempt's deadline, and still keep its contract.
@@ -92,6 +111,7 @@ func (t team) submit(s script, options ...option) {
 		{percent: 40, option: withMessageID("m-" + s.Name)},
 		{percent: 30, option: withRetries(1)},
 		{percent: 10, option: withActiveDeadline(30)},
+		{percent: 10, option: safeToRepeat},
 		{percent: 5, option: suspended},
 		{percent: 15, option: withTTL(t.Int32N(60))},
 		{percent: 15, option: withResultsTimeToLive(t.Int32N(60))},
@@ -124,7 +144,7 @@ func (t team) mayInterfere(name string) {
 func (t team) runJobs() {
 	for i := range 1 + t.IntN(3) {
 		s := t.inventScript(fmt.Sprint(i))
-		if t.chance(30) {
+		if t.mayUseStore(s) && t.chance(30) {
 			t.submit(s, inBucket)
 		} else {
 			t.submit(s)
@@ -194,7 +214,11 @@ func (t team) replyAtTheLastMoment() {
 func (t team) runBatch() {
 	count := 3 + t.IntN(3)
 	s := t.inventScript("")
-	options := pick(t.dice, nil, []option{inBucket})
+
+	var options []option
+	if t.mayUseStore(s) && t.chance(50) {
+		options = append(options, inBucket)
+	}
 	t.agent.submitBatch(t.namespace, count, s, options...)
 
 	time.Sleep(t.between(10*time.Second, time.Minute))
@@ -213,7 +237,7 @@ func (t team) stopBatch() {
 func (t team) shareContext() {
 	for i := range 2 + t.IntN(2) {
 		s := t.inventScript(fmt.Sprint(i))
-		t.submit(s, inContext("c-"+t.name))
+		t.submit(s, t.inContextOf(s))
 		t.mayInterfere(s.Name)
 	}
 }
@@ -294,7 +318,7 @@ func (t team) startChain() chain {
 	c.apply()
 	time.Sleep(t.between(0, min(2*(c.first.Work+c.second.Work)+30*time.Second, stormTime)))
 
-	if t.agent.mayForget() && t.chance(40) {
+	if t.agent.mayForget && t.chance(40) {
 		t.agent.forgetTasks()
 	}
 	return c
@@ -353,7 +377,7 @@ func (t team) stopHangingSends() {
 	s := script{Name: t.name, Work: t.between(time.Second, time.Minute)}
 
 	// A rival shows the open send as Recovering, so the job would wait for an hour without asking for a user.
-	s.Hangs = !t.w.readFaults().hasRivalManagers
+	s.Hangs = t.hasFaults && !t.w.readFaults().hasRivalManagers
 
 	if t.chance(50) {
 		t.agent.submitBatch(t.namespace, count, s, withActiveDeadline(30))
@@ -372,6 +396,32 @@ func (t team) stopLongJob() {
 
 	time.Sleep(t.between(time.Second, 30*time.Second))
 	t.w.run(pick(t.dice, "kubectl delegation cancel -n %s %s", "kubectl delete delegation -n %s %s"), t.namespace, t.name)
+}
+
+// resendBlindly loses the responses to a job, and has it sent again without asking the agent's owner. Each of these
+// requests permits one more task.
+func (t team) resendBlindly() {
+	s := t.inventScript("")
+	if t.hasFaults {
+		losses := 1 + t.IntN(3)
+		t.agent.changeGateway(func(g *gateway) { g.losesResponses = losses })
+	}
+	t.submit(s)
+
+	for range 1 + t.IntN(2) {
+		if !t.w.await(t.namespace, s.Name, v1alpha1.ReasonOutcomeUnknown) {
+			return
+		}
+
+		if t.chance(50) {
+			t.w.run("kubectl delegation resolve -n %s %s --resend", t.namespace, s.Name)
+		} else {
+			t.w.run("kubectl delegation resolve -n %s %s --abandon", t.namespace, s.Name)
+			time.Sleep(10 * time.Second)
+			t.w.run("kubectl delegation retry -n %s %s --force", t.namespace, s.Name)
+		}
+		time.Sleep(t.between(10*time.Second, 2*time.Minute))
+	}
 }
 
 // surviveCrashes runs jobs that may run twice, while the agent keeps forgetting its tasks. It isn't among the habits,

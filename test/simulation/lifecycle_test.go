@@ -135,7 +135,6 @@ var lifecycleScenarios = map[string]func(*world){
 		}
 	},
 	"two managers send each message once": func(w *world) {
-		w.changeFaults(func(f *faults) { f.hasRivalManagers = true })
 		w.startManager()
 		w.startManager()
 		a := w.startAgent(platform, "shared", traits{})
@@ -431,7 +430,6 @@ var lifecycleScenarios = map[string]func(*world){
 
 	// Schedules.
 	"two managers start one task for each firing": func(w *world) {
-		w.changeFaults(func(f *faults) { f.hasRivalManagers = true })
 		w.startManager()
 		a := w.setUp(traits{})
 

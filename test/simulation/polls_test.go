@@ -34,6 +34,15 @@ var pollScenarios = map[string]func(*world){
 		w.expect(delays[tasks/2] <= 4*time.Second, "the results are late by %s, want a median of at most 4s", delays)
 		w.expect(delays[tasks-1] <= 6*time.Second, "the results are late by %s, want at most 6s", delays)
 	},
+	"a question and a short task's result show within seconds": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "pay", Work: 2 * time.Second, Questions: 1})
+		w.expectWithinSeconds("pay", v1alpha1.ReasonInputRequired)
+
+		w.answerQuestionOf("pay")
+
+		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
+	},
 	"polls back off at a rate limit that isn't declared, and leave room for a message": func(w *world) {
 		a := w.setUp(traits{rateLimit: rateLimit{perMinute: 60}})
 		a.submitBatch(books, 12, script{Name: "pay", Work: 9 * time.Minute})

@@ -214,6 +214,7 @@ func (p *process) crash() {
 	if p.alive.Err() == nil {
 		p.w.log(p.name, "crashes")
 		p.recordTime(&p.lifetime.crashed)
+		p.w.disturbFor(0)
 		p.kill()
 	}
 }

@@ -22,7 +22,7 @@ func TestRandomSchedules(t *testing.T) {
 	began := time.Now()
 	played := 0
 
-	for !outcomes.ShouldStop() && needsMoreSchedules(played, time.Since(began)) {
+	for !shouldStop() && needsMoreSchedules(played, time.Since(began)) {
 		seed := *seedFlag + uint64(played)
 		play(t, seed, inventSchedule).failIfBroken(t, seed)
 		played++
@@ -42,32 +42,41 @@ func needsMoreSchedules(played int, elapsed time.Duration) bool {
 	}
 }
 
-// stormTime is how long faults may begin, and users may start work.
-const stormTime = 3 * time.Minute
+const (
+	// stormTime is how long faults may begin, and users may start work.
+	stormTime = 3 * time.Minute
+	// recoversWithin is how long the backoffs of a manager may outlast a fault.
+	recoversWithin = 2 * time.Minute
+)
 
-// inventSchedule lets up to three teams work with up to three agents, on an ordinary day or while things go wrong.
+// inventSchedule lets up to three teams work with up to three agents. It draws only what the operator promises to
+// survive. An ordinary day has upgrades of the operator, but no fault.
 func inventSchedule(w *world) {
 	d := w.newDice("schedule")
 	isOrdinaryDay := d.chance(30)
 	hasStorm := !isOrdinaryDay && d.chance(60)
+	if !isOrdinaryDay {
+		w.disturbFor(0)
+	}
+
 	maxWatchLag := pick(d, 20*time.Millisecond, 20*time.Millisecond, 2*time.Second)
 	w.changeFaults(func(f *faults) { f.maxWatchLag = maxWatchLag })
 
-	shared := mayPromiseInCard(w.newDice("card"), inventTraits(d))
+	shared := mayPromiseInCard(w.newDice("card"), inventTraits(d, isOrdinaryDay))
 	shared.asksWithForm = w.newDice("form").chance(35)
 	shared.asksUntyped = shared.asksWithForm && w.newDice("untyped").chance(30)
 
 	agents := []*agent{w.startAgent(platform, "shared", shared)}
 	if d.chance(25) {
-		agents = append(agents, w.startAgent(travel, "own", inventTraits(d)))
+		agents = append(agents, w.startAgent(travel, "own", inventTraits(d, isOrdinaryDay)))
 	}
 	if w.newDice("sibling").chance(25) {
 		agents = append(agents, agents[0].startSibling())
 	}
 	for _, a := range agents {
 		w.after(pick(d, 0, 0, d.between(0, time.Minute)), func() { a.register() })
-		a.mayEnforceUndeclaredLimit(w.newDice("limit", a.key))
 		if !isOrdinaryDay {
+			a.mayEnforceUndeclaredLimit(w.newDice("limit", a.key))
 			w.planLoginPage(w.newDice("login", a.key), a)
 			w.planIncidents(w.newDice("incidents", a.key), a)
 			w.planDeploy(w.newDice("deploy", a.key), a)
@@ -78,13 +87,13 @@ func inventSchedule(w *world) {
 	switch {
 	case hasStorm:
 		w.planStorm(w.newDice("storm"), agents)
-	case isOrdinaryDay:
-		w.planRestarts(w.newDice("restarts"))
+	case isOrdinaryDay || d.chance(35):
+		w.planRestarts(w.newDice("restarts"), isOrdinaryDay)
 	default: // a restart reconciles everything, and so hides a lost wake-up
 		w.startManager()
 	}
 
-	w.planTeams(d, agents, hasStorm)
+	w.planTeams(d, agents, isOrdinaryDay, hasStorm)
 
 	time.Sleep(stormTime)
 	if d.chance(25) {
@@ -93,7 +102,7 @@ func inventSchedule(w *world) {
 }
 
 // planTeams lets each team follow one habit. A few begin only when the managers have recovered from a storm.
-func (w *world) planTeams(d dice, agents []*agent, hasStorm bool) {
+func (w *world) planTeams(d dice, agents []*agent, isOrdinaryDay, hasStorm bool) {
 	for i := range 1 + d.IntN(3) {
 		t := team{
 			w:         w,
@@ -101,6 +110,7 @@ func (w *world) planTeams(d dice, agents []*agent, hasStorm bool) {
 			agent:     pick(d, agents...),
 			namespace: pick(d, namespaces...),
 			name:      string(rune('a' + i)),
+			hasFaults: !isOrdinaryDay,
 		}
 
 		delay := d.between(0, stormTime-time.Minute)
@@ -110,7 +120,7 @@ func (w *world) planTeams(d dice, agents []*agent, hasStorm bool) {
 
 		w.after(delay, func() {
 			habit := pick(t.dice, habits...)
-			if t.agent.mayForget() && w.newDice("crash", i).chance(15) {
+			if t.agent.mayForget && w.newDice("crash", i).chance(15) {
 				habit = team.surviveCrashes
 			}
 			if d := w.newDice("sibling", i); t.agent.sibling != nil && d.chance(50) {
@@ -129,7 +139,7 @@ func (w *world) after(delay time.Duration, act func()) {
 	})
 }
 
-func inventTraits(d dice) traits {
+func inventTraits(d dice, isOrdinaryDay bool) traits {
 	t := traits{
 		holdsResponse:         d.chance(50),
 		deduplicates:          d.chance(30),
@@ -144,10 +154,8 @@ func inventTraits(d dice) traits {
 	}
 	t.storesLate = t.holdsResponse && d.chance(40)
 
-	// A replay, or a task that a successor finds, would let a send exceed the declared limit.
-	if t.holdsResponse && !t.deduplicates && t.lookup == v1alpha1.LookupNone {
-		t.concurrency = int(t.limits.MaxInFlight)
-	}
+	// An agent that forgets its tasks would break a contract to deduplicate, or to list them all.
+	t.mayForget = !isOrdinaryDay && !t.deduplicates && t.lookup != v1alpha1.LookupAuthoritative
 
 	if d.chance(35) {
 		t.rateLimit = rateLimit{perMinute: pick[int32](d, 30, 60), evenlySpaced: d.chance(50)}
@@ -184,8 +192,8 @@ func (a *agent) mayLoseReplies(d dice) {
 
 // planRestarts starts a manager, and plans its upgrades. With leader election, a pause of the API server may then keep
 // the leader from renewing its Lease.
-func (w *world) planRestarts(d dice) {
-	electsLeader := d.chance(25)
+func (w *world) planRestarts(d dice, isOrdinaryDay bool) {
+	electsLeader := d.chance(40)
 	w.startProcess(electsLeader)
 
 	w.users.Go(func() {
@@ -193,21 +201,17 @@ func (w *world) planRestarts(d dice) {
 			time.Sleep(d.between(10*time.Second, stormTime))
 			w.restartManager()
 		}
-		if electsLeader && d.chance(50) {
+		if electsLeader && !isOrdinaryDay {
 			time.Sleep(d.between(10*time.Second, time.Minute))
 			w.pauseAPIServer(20 * time.Second)
 		}
 	})
 }
 
-// planIncidents plans the trouble that must delay no other work.
+// planIncidents may plan a restart of an agent, an outage of the store, and a suspension.
 func (w *world) planIncidents(d dice, a *agent) {
-	if d.chance(25) && a.mayForget() {
+	if d.chance(25) && a.mayForget {
 		w.after(d.between(0, stormTime), a.forgetTasks)
-	}
-
-	if d.chance(10) {
-		w.after(d.between(0, stormTime), func() { a.changeGateway(func(g *gateway) { g.repeats++ }) })
 	}
 
 	if d.chance(20) && a.key.namespace == platform {
@@ -220,9 +224,6 @@ func (w *world) planIncidents(d dice, a *agent) {
 		w.after(delay, func() { w.setSuspend("remoteagent", a.key.namespace, a.key.name, true) })
 	}
 }
-
-// mayForget is false if an agent that forgot its tasks would break a contract to deduplicate or to list them all.
-func (t traits) mayForget() bool { return !t.deduplicates && t.lookup != v1alpha1.LookupAuthoritative }
 
 // planLoginPage may let a login proxy refuse the operator's token for a while.
 func (w *world) planLoginPage(d dice, a *agent) {

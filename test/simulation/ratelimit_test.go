@@ -32,8 +32,8 @@ var rateLimitScenarios = map[string]func(*world){
 
 		time.Sleep(4 * time.Minute) // the batch ends
 		a.expectStartedTasks(31)    // the batch and "approve"
-		allowed, throttled := a.listRequests()
-		w.expect(len(throttled) == 0, "%d requests were refused; want none", len(throttled))
+		a.expectNoThrottling()
+		allowed, _ := a.listRequests()
 		w.expect(len(allowed) <= 72, "32 messages took %d requests; want about two each", len(allowed))
 	},
 	"a job is Sending while the search for a duplicate task waits for the rate limit": func(w *world) {
@@ -41,7 +41,8 @@ var rateLimitScenarios = map[string]func(*world){
 
 		a.submit(books, script{Name: "pay", Work: time.Minute})
 
-		// The oracle checks that the job doesn't look idle once its task has begun.
+		a.awaitTaskOf("pay")
+		w.expectPhaseAfter(6*time.Second, "pay", v1alpha1.PhaseSending)
 	},
 	"a task is polled rarely while its reply awaits the response": func(w *world) {
 		a := w.setUp(traits{holdsResponse: true})
@@ -91,6 +92,7 @@ var rateLimitScenarios = map[string]func(*world){
 		time.Sleep(10 * time.Minute)
 		a.expectStartedTasks(2)
 		a.expectOpenTasks(1)
+		w.expectBroken(promiseNoResend, promiseConsent)
 	},
 	"a bulk delete at a low rate limit orphans no task": func(w *world) {
 		limited := withDeclaredRate(4, traits{lookup: v1alpha1.LookupNone})
@@ -125,7 +127,8 @@ var rateLimitScenarios = map[string]func(*world){
 		w.run("kubectl delegation cancel -n books pay-01")
 		w.restartManager()
 
-		// The oracle checks that the gateway refuses no request.
+		time.Sleep(5 * time.Minute) // all jobs end
+		a.expectNoThrottling()
 	},
 	"no message is sent if its time ends between the ping and its turn": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))
@@ -225,6 +228,21 @@ var rateLimitScenarios = map[string]func(*world){
 		w.expectReason("pay", v1alpha1.ReasonWaitingForContext)
 		w.expectEnd(books, "pay", 5*time.Minute, v1alpha1.PhaseCompleted)
 	},
+	"a job keeps backing off from a busy context after a 429": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "audit", Work: 15 * time.Minute}, inContext("c"), orphaning)
+		w.mustAwait(books, "audit", v1alpha1.ReasonWorking)
+		w.deleteAndWait(books, "audit")
+		a.submit(books, script{Name: "pay", Work: time.Second}, inContext("c"))
+		time.Sleep(5 * time.Minute) // the backoff reaches its maximum
+
+		a.stopGateway(http.StatusTooManyRequests, time.Minute)
+		w.mustAwait(books, "pay", v1alpha1.ReasonAgentBusy)
+		w.mustAwait(books, "pay", v1alpha1.ReasonWaitingForContext)
+
+		requests := a.countRequestsDuring(20 * time.Second)
+		w.expect(requests <= 2, "the agent got %d requests; want at most one listing and its lookup", requests)
+	},
 	"a cancel gets through an undeclared limit": func(w *world) {
 		a := w.setUp(traits{})
 		a.submit(books, script{Name: "pay", Work: 10 * time.Minute})
@@ -243,7 +261,9 @@ var rateLimitScenarios = map[string]func(*world){
 
 		w.run("kubectl delegation cancel -n books -l batch=pay")
 
-		// The oracle checks that the agent is asked to cancel each task.
+		time.Sleep(4 * time.Minute) // less than the deletionTimeout, and than the tasks work
+		a.expectStartedTasks(5)
+		a.expectOpenTasks(0)
 	},
 	"a question times out although its cancellation keeps failing at an undeclared limit": func(w *world) {
 		a := w.setUp(traits{cantCancel: true})

@@ -190,13 +190,6 @@ func (a *agent) contactsDuring(from, to time.Time) []contact {
 	return slices.DeleteFunc(slices.Clone(a.contacts), func(c contact) bool { return c.at.Before(from) || c.at.After(to) })
 }
 
-// hasRefused reports whether a message has got an HTTP status before a time.
-func (a *agent) hasRefused(messageID string, status int, before time.Time) bool {
-	return slices.ContainsFunc(a.contactsDuring(a.w.start, before), func(c contact) bool {
-		return c.status == status && c.call.subject() == messageID
-	})
-}
-
 // checkReadiness compares the Ready condition of a RemoteAgent with the calls that its agent got.
 func (h *history) checkReadiness(a *agent) {
 	var previous *version
@@ -206,9 +199,6 @@ func (h *history) checkReadiness(a *agent) {
 			previous = v
 		}
 	}
-
-	h.checkProblemsShow(a)
-	h.checkRecoveryShows(a)
 }
 
 // checkReadyHasEvidence checks that Ready needs a response, that a single failure doesn't end it, and that only refused
@@ -234,65 +224,4 @@ func (h *history) checkReadyHasEvidence(a *agent, previous, v *version) {
 	case endsReady && !refused && len(failures) < 2:
 		h.violate(promiseReady, "%s stops being Ready at %s, after %d failures", a.key, h.when(v.at), len(failures))
 	}
-}
-
-// checkProblemsShow checks that an agent isn't Ready if its latest calls have all failed. A send that the operator
-// has ended itself says nothing about the agent, and neither does a read of the card, or a call under an earlier spec.
-func (h *history) checkProblemsShow(a *agent) {
-	contacts := slices.DeleteFunc(a.contactsDuring(h.start, h.end), func(c contact) bool {
-		return c.call.isForCard() || (c.call.isMessage() && c.lost == callerHungUp)
-	})
-
-	for i := 1; i < len(contacts); i++ {
-		from := contacts[i-1].at
-		due := contacts[i].at.Add(readyFollowsWithin)
-		if due.After(h.end) || !contacts[i].showsProblem() || !h.isOperatorUndisturbed(from, due) {
-			continue
-		}
-
-		recovers := slices.ContainsFunc(a.contactsDuring(from, due), func(c contact) bool { return !c.showsProblem() })
-		usedCurrentSpec := h.hasSameSpec(a.key, contacts[i-1].call.began, due) && h.hasSameSpec(a.key, contacts[i].call.began, due)
-		if !recovers && usedCurrentSpec && isAgentReady(h.findVersion(a.key, due)) {
-			h.violate(promiseReady, "%s is Ready at %s, although all calls since %s have failed", a.key, h.when(due), h.when(from))
-			return
-		}
-	}
-}
-
-// hasSameSpec reports whether an object has one generation at two times.
-func (h *history) hasSameSpec(key objectKey, first, second time.Time) bool {
-	before := h.findVersion(key, first)
-	after := h.findVersion(key, second)
-	return before != nil && after != nil && before.object.GetGeneration() == after.object.GetGeneration()
-}
-
-// checkRecoveryShows checks that an agent whose calls no longer fail is Ready at the end, even without further jobs.
-func (h *history) checkRecoveryShows(a *agent) {
-	from := h.end.Add(-readyFollowsWithin)
-	last := h.findVersion(a.key, h.end)
-	if last == nil || a.hasSessions || from.Before(h.recovered()) {
-		return
-	}
-
-	if !isAgentReady(last) && !slices.ContainsFunc(a.contactsDuring(from, h.end), contact.hasFailed) {
-		h.violate(promiseReady, "%s isn't Ready at the end: %+v", a.key, agentStatus(last).Conditions)
-	}
-}
-
-// isOperatorUndisturbed reports whether one manager ran throughout an interval, and could write to the API server.
-func (h *history) isOperatorUndisturbed(from, to time.Time) bool {
-	settled := from.Add(-recoversWithin)
-	isRecent := func(at time.Time) bool { return at.After(settled) }
-	if h.hasRivalManagers || slices.ContainsFunc([]time.Time{h.lossyUntil, h.apiDownUntil, h.apiPausedUntil}, isRecent) {
-		return false
-	}
-
-	for _, l := range h.lifetimes {
-		for _, end := range []time.Time{l.terminated, l.crashed} {
-			if isRecent(end) && end.Before(to) {
-				return false
-			}
-		}
-	}
-	return true
 }

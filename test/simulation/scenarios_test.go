@@ -15,7 +15,7 @@ import (
 // TestScenarios plays the situations that are written by hand. Each has to keep all promises.
 //
 // When a scenario returns, a user is on call, and the oracle checks all promises. So a scenario needs an expectation
-// only for what the oracle can't know.
+// only for what the oracle leaves open: which outcome it is, delays, pacing, order and capacity.
 func TestScenarios(t *testing.T) {
 	scenarios := allScenarios()
 	if testing.Short() {
@@ -27,7 +27,7 @@ func TestScenarios(t *testing.T) {
 			for i := range *seedsFlag {
 				seed := *seedFlag + i
 				play(t, seed, scenarios[name]).failIfBroken(t, seed)
-				if outcomes.ShouldStop() {
+				if shouldStop() {
 					return
 				}
 			}
@@ -62,6 +62,7 @@ func allScenarios() map[string]func(*world) {
 		authorScenarios,
 		backfillScenarios,
 		breakerScenarios,
+		capacityScenarios,
 		cardScenarios,
 		completionScenarios,
 		deadlineScenarios,
@@ -90,6 +91,7 @@ func allScenarios() map[string]func(*world) {
 		siblingScenarios,
 		slowScenarios,
 		summaryScenarios,
+		unpromisedScenarios,
 		raiseScenarios(),
 		toolScenarios(),
 		contradictionScenarios(),

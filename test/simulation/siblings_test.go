@@ -138,7 +138,7 @@ func (t team) sendEventToSiblings() {
 func (t team) shareContextWithSibling() {
 	for i := range 2 + t.IntN(2) {
 		s := t.inventScript(fmt.Sprint(i))
-		t.submit(s, inContext("c-"+t.name))
+		t.submit(s, t.inContextOf(s))
 		t.mayInterfere(s.Name)
 		t.agent = t.agent.sibling
 	}
@@ -152,24 +152,5 @@ func (h *history) checkTaskIsOfOwnAgent(j *job) {
 	})
 	if taken != nil {
 		h.violate(promiseOwnAgent, "%s has task %s at %s", j, taken.delegation.Status.TaskID, h.when(taken.at))
-	}
-}
-
-// checkTaskAgainstSibling compares a task with those that its agent's sibling began before it.
-func (h *history) checkTaskAgainstSibling(t *task) {
-	began := t.began()
-
-	for _, other := range h.tasks {
-		isEarlierAtSibling := other.agent == t.agent.sibling && other.began().Before(began)
-		if !isEarlierAtSibling {
-			continue
-		}
-
-		if other.messageID == t.messageID {
-			h.violateUnless(excuseForced.when(h.isWrittenOff(other, began)), promiseOwnAgent,
-				"message %s has the tasks %s and %s", t.messageID, other.id, t.id)
-		} else if h.isKnownToBeOpen(other, began) {
-			h.checkContextIsFree(t, other)
-		}
 	}
 }

@@ -21,7 +21,6 @@ var slowScenarios = map[string]func(*world){
 		traits{holdsResponse: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative}),
 
 	"slow response is awaited although another manager sees the attempt": func(w *world) {
-		w.changeFaults(func(f *faults) { f.hasRivalManagers = true })
 		w.startManager()
 
 		awaitSlowResponse(onlyResponds)(w)

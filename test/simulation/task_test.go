@@ -61,8 +61,6 @@ type task struct {
 	willFail  bool
 	// pretends is true if the task completes without having done its work.
 	pretends bool
-	// isRepeated is true if the gateway has made two tasks of the message, and this is one of them.
-	isRepeated bool
 	// misleadsNextPoll makes one poll show the task as completed.
 	misleadsNextPoll bool
 	history          []json.RawMessage

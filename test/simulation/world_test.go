@@ -29,8 +29,6 @@ import (
 	"k8s.io/klog/v2"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
-
-	"github.com/delegation-dev/delegation-operator/test/util/census"
 )
 
 var (
@@ -59,7 +57,7 @@ func TestMain(m *testing.M) {
 	debug.SetMemoryLimit(2 << 30)
 
 	exitCode := m.Run()
-	fmt.Print(outcomes.Summary())
+	fmt.Print(strings.Join(failedSeeds, ""))
 	os.Exit(exitCode)
 }
 
@@ -123,6 +121,7 @@ type world struct {
 	rolls      map[string]int
 	trace      []string
 	violations []violation
+	wantBroken []promise
 }
 
 // faults says what goes wrong in a world, and for how long.
@@ -150,17 +149,10 @@ type faults struct {
 	// From apiPausedSince to apiPausedUntil the API server responds to no request of a manager.
 	apiPausedSince time.Time
 	apiPausedUntil time.Time
-	// calm is when the last fault of a manager, the API server or an agent's connection ends.
+	// calm is when the last fault ends. It is zero in a schedule without faults.
 	calm time.Time
 	// hasRivalManagers is true if managers run concurrently, without leader election.
 	hasRivalManagers bool
-}
-
-// outcome is what remains of a schedule.
-type outcome struct {
-	trace      []string
-	violations []violation
-	excuses    []census.Excuse
 }
 
 // play runs a scenario in a bubble. Then the on-call user takes over until all work has ended, and the oracle checks
@@ -172,7 +164,6 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 	loadKinds()
 	seedLibraries(seed)
 
-	var h *history
 	w := &world{seed: seed, rolls: map[string]int{}, faults: faults{maxWatchLag: 20 * time.Millisecond}}
 	synctest.Test(t, func(t *testing.T) {
 		w.startCluster(t)
@@ -181,18 +172,14 @@ func play(t *testing.T, seed uint64, scenario func(*world)) outcome {
 		w.users.Wait()
 		w.beOnCall()
 
-		h = w.readHistory()
-		for _, v := range brokenPromises(h) {
-			w.report(v)
-		}
-
+		w.compareWithOracle(brokenPromises(w.readHistory()))
 		w.shutDown()
 	})
 
 	if *traceFlag {
 		t.Logf("seed %d\n%s", seed, strings.Join(w.trace, "\n"))
 	}
-	return outcome{trace: w.trace, violations: w.violations, excuses: h.excuses}
+	return outcome{trace: w.trace, violations: w.violations}
 }
 
 // collectGarbageIfNeeded runs between schedules, because a collection during one would reorder its goroutines. The
@@ -263,7 +250,7 @@ func (w *world) changeFaults(change func(*faults)) {
 	change(&w.faults)
 }
 
-// disturbFor records a fault that lasts from now for a duration. The bounds on delays apply only after it.
+// disturbFor records a fault that lasts from now for a duration. The on-call user begins only after it.
 func (w *world) disturbFor(duration time.Duration) {
 	w.changeFaults(func(f *faults) {
 		if end := time.Now().Add(duration); end.After(f.calm) {
