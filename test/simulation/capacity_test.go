@@ -20,6 +20,21 @@ var capacityScenarios = map[string]func(*world){
 	"maxActiveTasks holds across a crash":                    fillsTaskLimit(traits{}, func(w *world) { w.crashAnd(keepCluster) }),
 	"maxActiveTasks holds across a rollout":                  fillsTaskLimit(traits{}, func(w *world) { w.restartManager() }),
 	"maxActiveTasks holds across a rollout during the sends": fillsTaskLimit(onlyResponds, func(w *world) { w.restartManager() }),
+	"open send keeps its place in maxInFlight although another manager has found its task": func(w *world) {
+		a := w.setUp(traits{holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a.submit(books, script{Name: "slow", Work: 4 * time.Minute})
+		a.awaitTaskOf("slow")
+		rival := w.startManager()
+		w.mustAwait(books, "slow", v1alpha1.ReasonWorking)
+		rival.terminate()
+
+		a.submit(books, script{Name: "next", Work: time.Second})
+
+		time.Sleep(time.Minute)
+		w.expectReason("next", v1alpha1.ReasonQueued)
+		w.mustAwait(books, "slow", v1alpha1.ReasonCompleted)
+		w.expectWithinSeconds("next", v1alpha1.ReasonCompleted)
+	},
 	"job that is Unknown gives its place to the next one": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone, limits: limitTo(1)})
 		a.loseNextResponse()

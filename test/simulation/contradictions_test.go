@@ -84,6 +84,7 @@ var unprovenScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
 		w.crashAnd(restoreWithoutStatus)
 		w.mustAwait(books, "pay", v1alpha1.ReasonExpectationNotMet)
+		w.expectBroken(promiseResults)
 	},
 	"job whose only result was in its response stays green after a restore without the status": func(w *world) {
 		w.setUp(traits{holdsResponse: true, hidesResults: true}).submitPayment()
@@ -93,6 +94,7 @@ var unprovenScenarios = map[string]func(*world){
 
 		w.expectEnd(books, "pay", 10*time.Minute, v1alpha1.PhaseCompleted)
 		w.expectSuccess("pay", true)
+		w.expectBroken(promiseResults)
 	},
 }
 

@@ -87,10 +87,11 @@ func (h *history) findWork(j *job, at time.Time) *task {
 	return nil
 }
 
-// hasSameContent reports whether a task was started with a job's spec.message and inputs. A missing input is no difference.
+// hasSameContent reports whether a task was started with a job's message, contextId and inputs. A missing input is no
+// difference.
 func (h *history) hasSameContent(t *task, d *v1alpha1.Delegation, at time.Time) bool {
 	sender := h.senderOf(t).last()
-	if !equality.Semantic.DeepEqual(sender.Spec.Message, d.Spec.Message) {
+	if !equality.Semantic.DeepEqual(sender.Spec.Message, d.Spec.Message) || sender.Spec.ContextID != d.Spec.ContextID {
 		return false
 	}
 

@@ -54,6 +54,7 @@ var errorScenarios = map[string]func(*world){
 		w.run("kubectl delegation retry -n books pay")
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
+		w.expectBroken(promiseDone) // until the retry
 	},
 }
 

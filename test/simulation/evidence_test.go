@@ -257,7 +257,7 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	case v1alpha1.ReasonExpectationNotMet:
 		isTrue = !t.hasPaidAt(v.at) || !expectsPayment(d)
 	case v1alpha1.ReasonApprovalRejected:
-		isTrue = t.isRejected() && !ranExpectedTool
+		isTrue = (t.isRejected() || hasCancelingRejection(d)) && !ranExpectedTool
 	case v1alpha1.ReasonFailedAfterWork:
 		isTrue = t.hasCalledToolIn(t.stepAt(v.at).state) || t.isRejected()
 	case v1alpha1.ReasonFailed:

@@ -62,6 +62,7 @@ func raiseScenarios() map[string]func(*world) {
 			a.submit(books, script{Name: "pay", Work: time.Second})
 
 			w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+			time.Sleep(time.Minute) // the task ends, and another send would have come
 			a.expectTasks("pay", completed)
 		}
 	}

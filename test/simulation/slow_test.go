@@ -177,6 +177,7 @@ var slowScenarios = map[string]func(*world){
 
 	"slow send ends at the deliveryDeadline": func(w *world) {
 		w.setUp(onlyResponds).submit(books, script{Name: "pay", Work: 20 * time.Minute}, withDeliveryDeadline(12*time.Minute))
+		w.disturbFor(12 * time.Minute) // the agent doesn't respond before the attempt ends
 
 		time.Sleep(12*time.Minute - 5*time.Second)
 		w.expectPhase("pay", v1alpha1.PhaseSending)

@@ -24,6 +24,10 @@ func toolScenarios() map[string]func(*world) {
 			time.Sleep(2 * time.Minute) // longer than the backoff of spec.retry
 			w.expectReason("pay", v1alpha1.ReasonFailedAfterWork)
 			a.expectTasks("pay", failed)
+
+			if a.failsPolls { // a retry by the on-call user couldn't show its evidence
+				w.overrulePayment()
+			}
 		}
 	}
 
@@ -134,7 +138,9 @@ var failureScenarios = map[string]func(*world){
 		a := payingAt(traits{hidesHistory: true})(w, s)
 
 		w.expectPhaseAfter(5*time.Minute, "pay", v1alpha1.PhaseFailed)
+		w.expectReason("pay", v1alpha1.ReasonFailedAfterWork) // although no tool has run
 		a.expectTasks("pay", failed)
+		w.expectBroken(promiseTruth)
 	},
 	"failure after the work is retried if the job may run twice": func(w *world) {
 		a := w.setUp(traits{})

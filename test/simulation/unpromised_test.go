@@ -36,9 +36,9 @@ var unpromisedScenarios = map[string]func(*world){
 
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", working, completed)
-		w.expectBroken(promiseNoResend, promiseConsent)
+		w.expectBroken(promiseDone, promiseNoResend, promiseConsent)
 	},
-	"removed journal lets a restore repeat the work at an agent that shows nothing": func(w *world) {
+	"removed journal makes a completed job Unknown after a restore, and sends nothing": func(w *world) {
 		a := w.setUp(ordinary)
 		a.submitPayment()
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
@@ -46,9 +46,8 @@ var unpromisedScenarios = map[string]func(*world){
 		w.run("kubectl annotate delegation -n books pay %s-", v1alpha1.JournalAnnotation)
 		w.crashAnd(restoreWithoutStatus)
 
-		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
-		a.expectTasks("pay", completed, completed)
-		w.expectBroken(promiseNoResend, promiseConsent)
+		w.expectPhaseAfter(10*time.Minute, "pay", v1alpha1.PhaseUnknown)
+		a.expectArrivals(1)
 	},
 	"moved endpoint lets a rebuild repeat the work at the new agent": func(w *world) {
 		a := w.setUp(traits{})
