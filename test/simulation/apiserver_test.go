@@ -126,8 +126,6 @@ type caller struct {
 	name string
 	// command is the command line of a user; empty for a manager.
 	command string
-	// getsNoResponse is true if the response to this request is lost.
-	getsNoResponse bool
 }
 
 func (c caller) isManager() bool { return c.command == "" }

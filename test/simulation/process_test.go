@@ -266,7 +266,7 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 	var response *http.Response
 	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
 	if lost != requestLost {
-		response = p.callAPIServer(request, lost, faults, dice)
+		response = p.callAPIServer(request, faults, dice)
 	}
 	time.Sleep(dice.between(time.Millisecond, 20*time.Millisecond))
 
@@ -300,7 +300,7 @@ func isExposedToFaults(r apiRequest) bool {
 }
 
 // callAPIServer serves a request that has arrived, unless a fault makes the API server refuse it.
-func (p *process) callAPIServer(r apiRequest, lost loss, faults faults, d dice) *http.Response {
+func (p *process) callAPIServer(r apiRequest, faults faults, d dice) *http.Response {
 	createsConfigMap := r.Method == http.MethodPost && r.key.resource == configMaps
 	if createsConfigMap && time.Now().Before(faults.storeDownUntil) {
 		return r.refuse(errWebhookDown)
@@ -320,7 +320,7 @@ func (p *process) callAPIServer(r apiRequest, lost loss, faults faults, d dice) 
 		downtime := time.Until(p.w.readFaults().apiDownUntil)
 		return max(downtime, d.between(faults.maxWatchLag/2, faults.maxWatchLag))
 	}
-	return p.w.api.serve(caller{name: p.name, getsNoResponse: lost == responseLost}, r, drawLag)
+	return p.w.api.serve(caller{name: p.name}, r, drawLag)
 }
 
 // drawWriteLoss returns what is lost of a write. It always draws, so that one fault doesn't shift the later numbers.
