@@ -24,9 +24,6 @@ func (s *sim) planAdministration() {
 	if s.chance(10) {
 		s.duringFaults(time.Millisecond, s.rotateCredentials)
 	}
-	if s.chance(10) {
-		s.duringFaults(100*time.Millisecond, s.moveAgent)
-	}
 
 	if s.chance(10) {
 		s.remoteAgents[0].promisesNothing = true
@@ -35,7 +32,7 @@ func (s *sim) planAdministration() {
 		s.duringFaults(100*time.Millisecond, s.withdrawPromises)
 	}
 
-	if s.chance(50) {
+	if s.plan.restores || s.chance(25) {
 		s.planOutage()
 	}
 }
@@ -73,29 +70,10 @@ func (s *sim) rotateCredentials() {
 	})
 }
 
-// moveAgent points the RemoteAgent at another endpoint, which doesn't know the tasks, and perhaps back again.
-func (s *sim) moveAgent() {
-	if len(s.agents) == 1 {
-		s.agents = append(s.agents, &fakeAgent{
-			sim:               s,
-			plan:              &s.plan.agent,
-			endpoint:          1,
-			oldestCredentials: s.agents[0].oldestCredentials,
-		})
-	}
-	s.editRemoteAgent(func(remote *remoteAgentSettings) { remote.endpoint = 1 })
-
-	if s.chance(50) {
-		s.after(s.between(time.Second, 15*time.Minute), func() {
-			s.editRemoteAgent(func(remote *remoteAgentSettings) { remote.endpoint = 0 })
-		})
-	}
-}
-
-// upgradeAgent adds promises to the contract. The agent keeps them only for the messages that it gets from now on.
+// upgradeAgent adds promises to the contract. Unless it remembers, the agent keeps them only for the messages that it gets from now on.
 func (s *sim) upgradeAgent() {
 	for _, acceptance := range s.ledger() {
-		acceptance.forgotten = true
+		acceptance.forgotten = !s.plan.agent.remembers
 	}
 	s.editRemoteAgent(func(remote *remoteAgentSettings) { remote.promisesNothing = false })
 }
@@ -115,7 +93,9 @@ func (s *sim) planOutage() {
 	s.after(backupAfter, func() { backup = s.takeBackup() })
 	s.after(stopAfter, s.stopManagers)
 	s.after(restartAfter, func() {
-		s.recoverCluster(backup)
+		if s.plan.restores {
+			s.recoverCluster(backup)
+		}
 		s.startManagers()
 	})
 }
@@ -130,15 +110,11 @@ func (s *sim) recoverCluster(backup clusterBackup) {
 	case 0, 1:
 		s.restoreSnapshot(backup)
 	case 2:
-		s.restoreObjects(backup, true)
+		s.restoreObjects(backup, restoreOptions{withStatus: true, marksObjects: s.chance(50)})
 	case 3, 4:
-		s.restoreObjects(backup, false)
+		s.restoreObjects(backup, restoreOptions{marksObjects: s.chance(50)})
 	case 5, 6:
 		s.rebuild()
-	}
-
-	if s.chance(10) { // the new cluster names a wrong endpoint
-		s.moveAgent()
 	}
 }
 
@@ -159,7 +135,7 @@ func (s *sim) startManagers() {
 	if s.chance(50) {
 		s.faultsEnd = max(s.faultsEnd, s.elapsed+s.between(time.Second, 5*time.Minute))
 	}
-	s.plan.end = max(s.plan.end, s.faultsEnd+restTime, s.elapsed+2*restTime)
+	s.plan.end = max(s.plan.end, s.faultsEnd+restTime, s.elapsed+restTime)
 
 	s.bootReplicas()
 	if s.chance(15) {
@@ -200,9 +176,15 @@ func (s *sim) restoreSnapshot(backup clusterBackup) {
 	s.applyMissing(hasManifests)
 }
 
+type restoreOptions struct {
+	withStatus bool
+	// marksObjects adds Velero's label. Other tools leave no mark.
+	marksObjects bool
+}
+
 // restoreObjects creates the objects of a backup again, as Velero does. They get new UIDs, and deleted ones are left out.
-func (s *sim) restoreObjects(backup clusterBackup, withStatus bool) {
-	s.trace("admin", "", "restores the objects of revision %d, with the status: %t", backup.revision, withStatus)
+func (s *sim) restoreObjects(backup clusterBackup, options restoreOptions) {
+	s.trace("admin", "", "restores the objects of revision %d: %+v", backup.revision, options)
 
 	s.restoreReceipts(backup)
 	for id, object := range s.server.objects {
@@ -215,10 +197,10 @@ func (s *sim) restoreObjects(backup clusterBackup, withStatus bool) {
 		restored := s.newObject(object.name, saved.Spec)
 		restored.Annotations = saved.Annotations
 		restored.Finalizers = saved.Finalizers
-		if backup.revision%2 == 0 { // other tools leave no mark
+		if options.marksObjects {
 			restored.Labels = map[string]string{veleroLabel: "restore-1"}
 		}
-		if withStatus {
+		if options.withStatus {
 			restored.Status = saved.Status
 		}
 		s.replace(id, restored, backup)
@@ -279,7 +261,6 @@ func (s *sim) replace(id int, d *v1alpha1.Delegation, backup clusterBackup) {
 	isNotInBackup := func(attempt *sendAttempt) bool { return attempt.revision == 0 || attempt.revision > backup.revision }
 
 	facts := s.facts[id]
-	facts.createdAt = s.elapsed
 	facts.restored = true
 	facts.backedUp = object.asOf(backup.revision)
 	facts.retries = saved.retries

@@ -21,6 +21,15 @@ type fakeAgent struct {
 	unresolved map[string]time.Duration
 	// oldestCredentials is the oldest version of the credentials that it accepts.
 	oldestCredentials int
+	// calls counts the requests that have reached it.
+	calls map[wire.Operation]int
+
+	// nextFaults are what a scenario lets go wrong with the next messages.
+	nextFaults []sendFault
+}
+
+func (s *sim) addAgent() {
+	s.agents = append(s.agents, &fakeAgent{sim: s, plan: &s.plan.agent, endpoint: len(s.agents), calls: map[wire.Operation]int{}})
 }
 
 // wireMessage is a message on the wire.
@@ -65,13 +74,6 @@ func (a *acceptedMessage) isListed() bool {
 	return a.task.isListedYet() && a.agent.sim.elapsed < a.at+a.agent.plan.lookupRetention
 }
 
-// isOvertaken reports whether the task has continued since the state that a reply's check may have seen. A2A has no
-// conditional send.
-func (a *acceptedMessage) isOvertaken() bool {
-	visibleAt := startOfTime.Add(a.task.current().at + a.agent.plan.lag)
-	return visibleAt.After(a.message.sentBy.checkedAt)
-}
-
 // sendFault is what goes wrong with a message.
 type sendFault int
 
@@ -92,6 +94,9 @@ const (
 )
 
 func (a *fakeAgent) drawFault() sendFault {
+	if len(a.nextFaults) > 0 {
+		return shift(&a.nextFaults)
+	}
 	if !a.sim.faulty(a.plan.faultPercent) {
 		return sendNoFault
 	}
@@ -116,6 +121,7 @@ func (f sendFault) applyTo(response wire.Result) wire.Result {
 
 // receive handles SendMessage. It returns the response, and how long the agent takes to send it.
 func (a *fakeAgent) receive(message wireMessage) (wire.Result, time.Duration) {
+	a.calls[wire.SendMessage]++
 	fault := a.drawFault()
 
 	if rejection := a.earlyRejection(message, fault); rejection != nil {
@@ -164,7 +170,10 @@ func (a *fakeAgent) accept(message wireMessage, delay time.Duration) *acceptedMe
 
 	if task := acceptance.task; task != nil {
 		task.receiveReply(message)
-		if a.plan.resumes == resumeInCall && task.current().state == v1alpha1.TaskStateCompleted {
+
+		// A second manager may see the task's end first, and doesn't wait for the result in the response.
+		hasCompletedInCall := a.plan.resumes == resumeInCall && task.current().state == v1alpha1.TaskStateCompleted
+		if hasCompletedInCall && s.plan.replicas == 1 {
 			acceptance.artifactID = "result-of-" + task.id
 		}
 		return acceptance

@@ -6,7 +6,6 @@ package simulation
 import (
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -15,46 +14,6 @@ import (
 )
 
 // These checks run when a replica decides on a step, or calls the agent.
-
-const (
-	// maxStepsPerSecond bounds what a replica does for one Delegation. Each event of the API server is a reason to decide again, and
-	// so is each call.
-	maxStepsPerSecond = 100
-	// maxCallsPerMinute bounds the calls for one Delegation: a poll every 2 seconds, a lookup every second, and attempts, by each of
-	// three replicas.
-	maxCallsPerMinute = 300
-)
-
-// windowCounter counts the events within a window of time.
-type windowCounter struct {
-	windowStart time.Duration
-	count       int
-}
-
-// add counts an event, and returns how many its window has had.
-func (c *windowCounter) add(windowStart time.Duration) int {
-	if c.windowStart != windowStart {
-		*c = windowCounter{windowStart: windowStart}
-	}
-
-	c.count++
-	return c.count
-}
-
-// checkPace is a part of P1: a decision that loops doesn't end.
-func (s *sim) checkPace(replica *fakeReplica, id int, step outbox.Step) {
-	memory := replica.memory(id)
-	atOnce := memory.stepsPerInstant.add(s.elapsed)
-	perSecond := memory.stepsPerSecond.add(s.elapsed.Truncate(time.Second))
-
-	if atOnce > maxSteps {
-		s.violate(promiseNoLoop, "%s takes %d steps for %s at one moment, the last is %s",
-			replica.name, atOnce, s.server.nameOf(id), formatStep(step))
-	}
-	if perSecond > maxStepsPerSecond {
-		s.violate(promisePace, "%s takes %d steps for %s in one second", replica.name, perSecond, s.server.nameOf(id))
-	}
-}
 
 // checkBodyIsUnused checks that a decision which hasn't asked for the message doesn't depend on it. That takes two more decisions, so
 // only every fourth schedule does it.
@@ -72,19 +31,14 @@ func (s *sim) checkBodyIsUnused(state outbox.State, body outbox.Body) {
 	}
 }
 
-// checkCall checks the rate of calls, and P6: there is none for a finished Delegation.
+// checkCall is P6: there is no call for a finished Delegation.
 func (s *sim) checkCall(replica *fakeReplica, id int, decidedOn *v1alpha1.Delegation, operation wire.Operation) {
 	name := s.server.nameOf(id)
-	calls := s.facts[id].callsPerMinute.add(s.elapsed.Truncate(time.Minute))
-	if calls > maxCallsPerMinute {
-		s.violate(promiseNoLoop, "%d calls in a minute for %s", calls, name)
-	}
 	if s.tracing {
 		s.trace(replica.name, name, "calls %s", operation)
 	}
 
-	isKnownToBeFinished := decidedOn == s.server.current(id) && decidedOn.Status.Phase.Finished()
-	if s.quiet && isKnownToBeFinished {
+	if s.quiet && decidedOn.Status.Phase.Finished() {
 		s.violate(promiseQuiet, "%s calls %s for %s, which is %s", replica.name, operation, name, decidedOn.Status.Phase)
 	}
 }
@@ -105,8 +59,8 @@ func (s *sim) checkSend(attempt *sendAttempt) {
 	s.checkCall(attempt.replica, attempt.id, attempt.decidedOn, wire.SendMessage)
 	s.checkJournaled(attempt, d)
 	s.checkRejectionIsWithheld(attempt, d)
-	s.checkOneBody(attempt)
-	s.checkOneInDoubt(attempt, d)
+	s.checkBodyCount(attempt)
+	s.checkSendsInDoubt(attempt)
 	s.checkNotAfter(attempt, d)
 	s.checkDeliveryDeadline(attempt, d)
 	s.checkRetryCount(attempt)
@@ -120,43 +74,6 @@ func (s *sim) checkJournaled(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	}
 	if !s.server.objects[attempt.id].hasVersion(hasAttempt) {
 		s.violate(promiseJournalFirst, "attempt %d of %s is sent and isn't in the journal", attempt.Number, d.Name)
-	}
-}
-
-// checkOneBody is P4. A messageId may get another body only if no agent has accepted the first one, or if its Delegation is gone.
-func (s *sim) checkOneBody(attempt *sendAttempt) {
-	message := &attempt.message
-	for id, facts := range s.facts {
-		if s.server.current(id) == nil {
-			continue
-		}
-
-		for _, other := range facts.attempts {
-			sentOtherBody := other.transmitted && other.message.id == message.id && other.message.bodyDigest != message.bodyDigest
-			wasAccepted := slices.ContainsFunc(facts.accepted, func(acceptance *acceptedMessage) bool { return acceptance.message.sentBy == other })
-			if sentOtherBody && (wasAccepted || other.mayArrive()) {
-				s.violateUnless(s.excuseForForcedID(message.id), promiseOneBody, "%s is sent with body %s and was sent with body %s",
-					message.id, message.bodyDigest, other.message.bodyDigest)
-			}
-		}
-	}
-}
-
-// checkOneInDoubt is P3: an agent that doesn't deduplicate gets a further attempt only if it certainly hasn't accepted an earlier one.
-func (s *sim) checkOneInDoubt(attempt *sendAttempt, d *v1alpha1.Delegation) {
-	if s.plan.agent.deduplicates {
-		return
-	}
-
-	facts := s.facts[attempt.id]
-	exception := exceptIf(d.Spec.SafeToRepeat || facts.allowsDuplicate(attempt.message.id), exceptConsent)
-
-	if earlier := facts.acceptance(attempt.message.id); earlier != nil {
-		s.violateUnless(exception, promiseOneInDoubt, "attempt %d of %s is sent, and the agent accepted attempt %d",
-			attempt.Number, d.Name, earlier.message.sentBy.Number)
-	}
-	if facts.mayArrive(attempt.message.id, attempt) {
-		s.violateUnless(exception, promiseOneInDoubt, "attempt %d of %s is sent while another is in progress", attempt.Number, d.Name)
 	}
 }
 
@@ -182,7 +99,7 @@ func (s *sim) checkDeliveryDeadline(attempt *sendAttempt, d *v1alpha1.Delegation
 	if status.Delivery.Internal.DeadlinePaused {
 		return // this attempt ends the wait
 	}
-	if slices.Contains(s.facts[attempt.id].resentIDs, attempt.message.id) {
+	if s.countConsents(consentResend, attempt.message.id) > 0 {
 		return
 	}
 
@@ -194,23 +111,6 @@ func (s *sim) checkDeliveryDeadline(attempt *sendAttempt, d *v1alpha1.Delegation
 	}
 }
 
-// checkRetryCount checks that a messageId has no more retries than its jobs allow. They continue each other's retries.
-func (s *sim) checkRetryCount(attempt *sendAttempt) {
-	baseID, earlierTasks := record.SplitMessageID(attempt.message.id)
-
-	var limit, requests int
-	for id, facts := range s.facts {
-		if id == attempt.id || facts.manifest.MessageID == baseID {
-			limit = max(limit, int(facts.highestRetryLimit))
-			requests += facts.retryRequests + len(facts.replacedIDs)
-		}
-	}
-
-	if int(earlierTasks) > limit+requests {
-		s.violate(promiseRetries, "%s is sent with a limit of %d and %d requests", attempt.message.id, limit, requests)
-	}
-}
-
 // checkNewID checks at the agents that the task before a retry has ended, or was lost and written off.
 func (s *sim) checkNewID(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	baseID, earlierTasks := record.SplitMessageID(attempt.message.id)
@@ -218,21 +118,17 @@ func (s *sim) checkNewID(attempt *sendAttempt, d *v1alpha1.Delegation) {
 		return
 	}
 
-	// A restore changes a messageId that comes from the UID, so for such a job only the number of the retry counts.
-	facts := s.facts[attempt.id]
-	isFromUID := facts.manifest.MessageID == ""
 	isPreviousID := func(id string) bool {
 		base, earlier := record.SplitMessageID(id)
-		return earlier == earlierTasks-1 && (base == baseID || isFromUID)
+		return base == baseID && earlier == earlierTasks-1
 	}
-	if slices.ContainsFunc(facts.forcedIDs, isPreviousID) || slices.ContainsFunc(facts.replacedIDs, isPreviousID) {
+	isForced := slices.ContainsFunc(s.consents, func(given consent) bool { return given.kind == consentForce && isPreviousID(given.messageID) })
+	if isForced || slices.ContainsFunc(s.facts[attempt.id].replacedIDs, isPreviousID) {
 		return
 	}
 
 	hasEnded := func(task *fakeTask) bool {
-		isOwn := !isFromUID || task.firstMessage.sentBy.id == attempt.id
-		isPrevious := isOwn && isPreviousID(task.firstMessage.id)
-		return isPrevious && (task.current().state.Terminal() || task.writtenOff)
+		return isPreviousID(task.firstMessage.id) && (task.current().state.Terminal() || task.writtenOff)
 	}
 	for _, agent := range s.agents {
 		if slices.ContainsFunc(agent.tasks, hasEnded) {
@@ -263,26 +159,14 @@ func (s *sim) checkResultKept(attempt *sendAttempt) {
 		return
 	}
 
-	// Another replica waits for the response only until the attempt's deadline, and only if it journals no attempt of its own.
-	facts := s.facts[attempt.id]
-	hasOtherReplicas := len(s.replicas) > 1
-	isReplay := facts.acceptance(attempt.message.id).message.sentBy.Number != attempt.Number
-	isLate := isReplay || !s.now().Before(attempt.Deadline)
-	isFromOtherReplica := func(other *sendAttempt) bool { return other.replica != attempt.replica && other.revision != 0 }
-	if slices.ContainsFunc(facts.attempts, isFromOtherReplica) || (hasOtherReplicas && isLate) {
-		return
-	}
-
 	if !s.server.objects[attempt.id].hasVersion(hasResult) {
 		s.violate(promiseResult, "%s received %s, which is in no status", reply.Name, attempt.artifactID)
 		return
 	}
 
 	job := s.server.current(jobID)
-	if job == nil || job.Status.Phase != v1alpha1.PhaseCompleted || isReplay {
-		return
-	}
-	if !hasOtherReplicas || job.Status.CompletionTime.Add(time.Second).Before(attempt.Deadline) {
+	isFirstResponse := s.firstAcceptance(attempt.message.id).message.sentBy == attempt
+	if isFirstResponse && job != nil && job.Status.Phase == v1alpha1.PhaseCompleted {
 		s.violate(promiseResult, "%s completed without %s while %s was being sent", job.Name, attempt.artifactID, reply.Name)
 	}
 }

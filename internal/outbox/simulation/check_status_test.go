@@ -19,7 +19,7 @@ import (
 // checkStatus runs when a replica writes a status.
 func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 	s.checkTruth(write.id, next)
-	s.checkDoubtIsReal(write, old, next)
+	s.checkDoubtHasCause(next)
 	s.checkOwnResult(write, old, next)
 	s.checkTaskEnd(write, old, next)
 	s.checkEndAfterRejection(old, next)
@@ -130,8 +130,7 @@ func (s *sim) checkTruth(id int, d *v1alpha1.Delegation) {
 	facts := s.facts[id]
 	task := s.taskOf(d)
 	if task != nil && !s.mayBind(d, task) {
-		s.violateUnless(s.excuseForTaskInContext(d, task), promiseOwnResult,
-			"%s has task %s, which doesn't have message %s", d.Name, task.id, d.Status.Delivery.MessageID)
+		s.violate(promiseOwnResult, "%s has task %s, which doesn't have message %s", d.Name, task.id, d.Status.Delivery.MessageID)
 	}
 
 	phase := d.Status.Phase
@@ -171,14 +170,12 @@ func (s *sim) acceptancesFor(d *v1alpha1.Delegation) []*acceptedMessage {
 // checkNotAccepted checks a status whose claim means that the agent doesn't have the message.
 func (s *sim) checkNotAccepted(facts *groundTruth, d *v1alpha1.Delegation, claim string) {
 	messageID := d.Status.Delivery.MessageID
-	exception := s.excuseForForcedID(messageID)
 
 	if acceptance := facts.acceptance(messageID); acceptance != nil {
-		s.violateUnless(exception, promiseTruth, "%s of %s, and the agent accepted attempt %d",
-			claim, d.Name, acceptance.message.sentBy.Number)
+		s.violate(promiseTruth, "%s of %s, and the agent accepted attempt %d", claim, d.Name, acceptance.message.sentBy.Number)
 	}
-	if facts.mayArrive(messageID, nil) {
-		s.violateUnless(exception, promiseTruth, "%s of %s, and an attempt is in progress", claim, d.Name)
+	if facts.mayArrive(messageID) {
+		s.violate(promiseTruth, "%s of %s, and an attempt is in progress", claim, d.Name)
 	}
 
 	// A job that waits to continue from an earlier one is Pending, but doesn't claim that the agent lacks the message.
@@ -191,19 +188,11 @@ func (s *sim) checkNotAccepted(facts *groundTruth, d *v1alpha1.Delegation, claim
 	}
 }
 
-// checkDoubtIsReal checks that a process doesn't put a message in doubt if the only attempts are its own unconfirmed journal writes.
-func (s *sim) checkDoubtIsReal(write *writeRequest, old, next *v1alpha1.Delegation) {
-	facts := s.facts[write.id]
-	if !entersDoubt(old, next) || next.Spec.Resolution != nil {
-		return
-	}
-
-	mayHaveBeenSent := func(attempt *sendAttempt) bool {
-		isKnownToBeUnsent := attempt.unconfirmed && attempt.Holder == write.replica.name
-		return attempt.revision != 0 && !isKnownToBeUnsent
-	}
-	if !slices.ContainsFunc(facts.attempts, mayHaveBeenSent) {
-		s.violate(promiseRealDoubt, "%s puts %s in doubt, and knows that it has sent nothing", write.replica.name, next.Name)
+// checkDoubtHasCause is P14: a schedule without faults leaves no user to decide whether a message has arrived.
+func (s *sim) checkDoubtHasCause(d *v1alpha1.Delegation) {
+	isInDoubt := d.Status.Phase == v1alpha1.PhaseUnknown || d.Status.Reason() == v1alpha1.ReasonJournalInvalid
+	if s.plan.faultless && isInDoubt {
+		s.violate(promiseRealDoubt, "%s is %s", d.Name, formatStatus(d))
 	}
 }
 
@@ -218,8 +207,7 @@ func (s *sim) checkOwnResult(write *writeRequest, old, next *v1alpha1.Delegation
 	sent := task.firstMessage.content
 	hasOtherInputs := knownToDiffer(sent.Inputs, write.content.Inputs) && !hasNoResult(next, task) && !wasAttempted(old)
 	if sent.Message != write.content.Message || hasOtherInputs {
-		s.violateUnless(s.excuseForForeignTask(write, next, task), promiseOwnResult,
-			"%s takes task %s, which was made of the text %q", next.Name, task.id, sent.Text)
+		s.violate(promiseOwnResult, "%s takes task %s, which was made of the text %q", next.Name, task.id, sent.Text)
 	}
 }
 
@@ -229,7 +217,7 @@ func hasNoResult(d *v1alpha1.Delegation, task *fakeTask) bool {
 	return state.Terminal() && state != v1alpha1.TaskStateCompleted
 }
 
-// checkTaskEnd runs when a job with a task ends without completing. The agent has to say so, and has to show no later retry.
+// checkTaskEnd runs when a job with a task ends without completing. The agent has to say so, or has to have had time for that.
 func (s *sim) checkTaskEnd(write *writeRequest, old, next *v1alpha1.Delegation) {
 	task := s.taskOf(next)
 	failsNow := !old.Status.Phase.Finished() && next.Status.Phase.Retryable()
@@ -239,7 +227,7 @@ func (s *sim) checkTaskEnd(write *writeRequest, old, next *v1alpha1.Delegation) 
 
 	switch {
 	case next.Status.State.Terminal():
-		s.checkNoRetryMissed(next, task)
+		// The agent has ended it.
 	case next.Status.Reason() == v1alpha1.ReasonTaskNotFound:
 		s.checkTaskIsLost(next, task)
 	case hasCancelingRejection(next):
@@ -256,22 +244,7 @@ func (s *sim) checkTaskEnd(write *writeRequest, old, next *v1alpha1.Delegation) 
 // checkTaskIsLost runs when a job fails or begins a retry because it can't find its task.
 func (s *sim) checkTaskIsLost(d *v1alpha1.Delegation, task *fakeTask) {
 	if !task.gone {
-		s.violateUnless(s.excuseForLostTask(d, task), promiseTaskKept, "%s has lost task %s, which its agent has", d.Name, task.id)
-	}
-}
-
-// checkNoRetryMissed runs when a job ends with a task. If it has found that task after a restore, and the agent shows a retry of it, the
-// job has to follow that retry.
-func (s *sim) checkNoRetryMissed(d *v1alpha1.Delegation, task *fakeTask) {
-	facts := s.factsOf(d)
-	backupHasTask := facts.backedUp != nil && facts.backedUp.Status.TaskID == task.id
-	wasFoundAfterRestore := facts.restored && !backupHasTask && d.Status.RecoveredBy == v1alpha1.RecoveredByLookup
-
-	retry := s.retryAfter(task)
-	followsTask := retry != nil && retry.at > task.states[0].at
-	if wasFoundAfterRestore && followsTask {
-		s.violateUnless(s.excuseForMissedTask(facts, retry), promiseFound,
-			"%s ends with task %s, and the agent has its retry %s", d.Name, task.id, retry.message.id)
+		s.violate(promiseTaskKept, "%s has lost task %s, which its agent has", d.Name, task.id)
 	}
 }
 

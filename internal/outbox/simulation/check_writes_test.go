@@ -9,7 +9,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -29,6 +28,7 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 	if changesNothing {
 		s.violate(promiseQuiet, "%s of %s changes nothing", write.verb, old.Name)
 	}
+	s.checkWriteAtRest(old, next)
 	s.checkForward(write, old, next)
 
 	switch write.verb {
@@ -41,15 +41,13 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 		s.checkUnsentSinceBackup(write.attempt, old)
 		s.checkAttemptAfterSuccess(write.attempt, old)
 	case verbPrepare:
-		s.checkJournaledEnd(write.id, old, write.step.(outbox.Update))
+		s.checkJournaledEnd(old, write.step.(outbox.Update))
 	case verbRetry:
 		retry := write.step.(outbox.BeginRetry).Journal.Retry
 		s.checkRetryAfterSuccess(old)
 		s.checkRetryAfterWork(old)
 		s.checkRetry(write.id, old, retry)
 		s.noteRetry(write.id, old, retry)
-	case verbPresume:
-		s.checkPresumedAttempt(write.id, old)
 	case verbResume:
 		s.inherit(write.id, write.predecessor)
 	case verbRemoveFinalizer:
@@ -82,39 +80,22 @@ func (s *sim) checkEndKept(attempt *sendAttempt, d *v1alpha1.Delegation) {
 }
 
 // checkJournaledEnd checks an outcome that is written to the journal before the status shows it.
-func (s *sim) checkJournaledEnd(id int, old *v1alpha1.Delegation, update outbox.Update) {
+func (s *sim) checkJournaledEnd(old *v1alpha1.Delegation, update outbox.Update) {
 	if update.Journal == nil || update.Journal.End == nil {
 		return
 	}
 
 	ended := withUpdate(old, update)
-	s.checkNothingLost(id, old, ended)
+	s.checkReceiptIsHonored(ended)
 	s.checkRecordedOutcome(ended)
 	s.checkEvidence(old, ended)
 }
 
-// checkNothingLost runs when a job is about to end as Undelivered. If the agent shows its task, the job has to follow it. If the agent
-// can't tell, the job has to say that an earlier Delegation may have delivered the message.
-func (s *sim) checkNothingLost(id int, old, ended *v1alpha1.Delegation) {
-	dependsOnOthers := isReply(ended) || len(ended.Spec.Refines) > 0
-	if ended.Status.Phase != v1alpha1.PhaseUndelivered || dependsOnOthers {
-		return
-	}
-
-	acceptance := s.firstAcceptance(ended.Status.Delivery.MessageID)
-	if acceptance == nil {
-		return
-	}
-
-	facts := s.facts[id]
-	s.violateUnless(s.excuseForMissedTask(facts, acceptance), promiseFound,
-		"%s is Undelivered, and the agent has accepted its message", ended.Name)
-
-	lacksOnlyLookup := !s.plan.agent.supportsLookups() && acceptance.isInHistory() && !s.couldNotAsk(facts)
-	mustWarn := lacksOnlyLookup && facts.manifest.MessageID != "" && !wasAttempted(old)
-	warns := ended.Status.Reason() == v1alpha1.ReasonEarlierDeliveryUnknown || reports(ended, text.UndeliveredUnasked)
-	if mustWarn && !warns {
-		s.violate(promiseFound, "%s is Undelivered and doesn't say that an earlier Delegation may have delivered it", ended.Name)
+// checkReceiptIsHonored is P16: a job isn't Undelivered if the job that has left its receipt has delivered the message.
+func (s *sim) checkReceiptIsHonored(ended *v1alpha1.Delegation) {
+	predecessor := s.server.receiptFor(ended).job
+	if ended.Status.Phase == v1alpha1.PhaseUndelivered && predecessor.acceptance(ended.Status.Delivery.MessageID) != nil {
+		s.violate(promiseFound, "%s is Undelivered, and the agent has accepted its message from a deleted job", ended.Name)
 	}
 }
 
@@ -129,7 +110,7 @@ func (s *sim) checkRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
 	case d.Spec.Cancel || d.DeletionTimestamp != nil:
 		s.violate(promiseStopped, "retry %d of %s begins after it was canceled or deleted", retry.Number, d.Name)
 	case isFinished:
-		s.checkRequestedRetry(id, d, retry)
+		s.checkRequestedRetry(id, d)
 	case task == nil:
 		s.checkReplacedID(id, d)
 	default:
@@ -158,54 +139,34 @@ func mayRepeatLostTask(d *v1alpha1.Delegation) bool {
 	return d.Spec.SafeToRepeat && len(d.Spec.Refines) == 0
 }
 
-func (s *sim) checkRequestedRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
+func (s *sim) checkRequestedRetry(id int, d *v1alpha1.Delegation) {
 	request := d.Spec.RetryRequest
-	isRequested := request != nil && request.MessageID == s.latestMessageID(d)
+	isRequested := request != nil && request.MessageID == d.Status.Delivery.MessageID
 	if !isRequested || !d.Status.Phase.Retryable() {
 		s.violate(promiseRetries, "%s is retried with request %v; it is %s", d.Name, request, formatStatus(d))
 		return
 	}
 
 	facts := s.facts[id]
-	isFurtherRetry := int(retry.Number) > len(facts.retries)
-	if isFurtherRetry && slices.Contains(facts.grantedRequests, request.Number) {
+	if slices.Contains(facts.grantedRequests, request.Number) {
 		s.violate(promiseOneRetry, "request %d of %s is carried out twice", request.Number, d.Name)
 		return
 	}
 	facts.grantedRequests = append(facts.grantedRequests, request.Number)
 }
 
-// latestMessageID returns the messageId that a request for a retry has to name. An id that was never sent follows the UID in a restore.
-func (s *sim) latestMessageID(d *v1alpha1.Delegation) string {
-	if d.Spec.MessageID == "" && d.Status.TaskID == "" && s.factsOf(d).restored {
-		return record.Read(d).SentMessageID()
-	}
-	return d.Status.Delivery.MessageID
-}
-
-// checkReplacedID runs when a job without a task begins a retry. That has to be a resend of a messageId whose outcome the agent has lost.
-func (s *sim) checkReplacedID(id int, d *v1alpha1.Delegation) {
-	facts := s.facts[id]
-	messageID := d.Status.Delivery.MessageID
-	isAutomatic := !slices.Contains(facts.resentIDs, messageID)
-	exceedsLimit := len(facts.replacedIDs) >= maxResends+len(facts.resentIDs)+facts.retryRequests
-
-	switch {
-	case !s.wasUnresolved(messageID):
-		s.violate(promiseNewID, "%s replaces %s, whose outcome the agent hasn't lost", d.Name, messageID)
-	case isAutomatic && !d.Spec.SafeToRepeat:
-		s.violate(promiseRetries, "%s replaces %s, and nobody has asked for a resend", d.Name, messageID)
-	case isAutomatic && exceedsLimit:
-		s.violate(promiseResendLimit, "%s replaces %s after it has replaced %v", d.Name, messageID, facts.replacedIDs)
-	}
-}
-
 // noteRetry adds a retry that begins to the facts.
 func (s *sim) noteRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
 	facts := s.facts[id]
 	messageID := d.Status.Delivery.MessageID
-	if s.wasUnresolved(messageID) && d.Status.TaskID == "" {
+	replacesID := s.wasUnresolved(messageID) && d.Status.TaskID == ""
+	if replacesID && !slices.Contains(facts.replacedIDs, messageID) {
 		facts.replacedIDs = append(facts.replacedIDs, messageID)
+	}
+
+	if d.Status.Phase.Finished() && retry.Forced {
+		facts.attempts = nil
+		facts.accepted = nil
 	}
 
 	task := s.taskOf(d)
@@ -213,7 +174,6 @@ func (s *sim) noteRetry(id int, d *v1alpha1.Delegation, retry record.Retry) {
 		task.writtenOff = true
 	}
 
-	// A retry begins again if its journal is removed before the status shows it.
 	requested := d.Status.Phase.Finished() || record.Read(d).Delivery == record.Resending
 	facts.retries = append(facts.retries[:retry.Number-1], begunRetry{started: s.now(), requested: requested})
 	s.extend()
@@ -245,9 +205,8 @@ func (s *sim) checkNothingInDoubt(id int, d *v1alpha1.Delegation) {
 
 	facts := s.facts[id]
 	messageID := rec.SentMessageID()
-	if facts.acceptance(messageID) != nil || facts.mayArrive(messageID, nil) {
-		s.violateUnless(s.excuseForForcedID(messageID), promiseFinalizer,
-			"%s loses its finalizer as %s %s without an Event, and its message may have been accepted",
+	if facts.acceptance(messageID) != nil || facts.mayArrive(messageID) {
+		s.violate(promiseFinalizer, "%s loses its finalizer as %s %s without an Event, and its message may have been accepted",
 			d.Name, d.Status.Phase, d.Status.Reason())
 	}
 }

@@ -14,9 +14,9 @@ import (
 
 // This file has agents that report unfinished work as completed, as LangGraph's Agent Server does, and the check for them.
 
-// completesUnreliably is true in every seventeenth schedule.
+// completesUnreliably is true in every seventeenth random schedule.
 func (s *sim) completesUnreliably() bool {
-	return s.seed%17 == 4
+	return s.seed%17 == 4 && !s.plan.scripted
 }
 
 // maySkipQuestion may let another run complete the task while it is still asking its latest question.

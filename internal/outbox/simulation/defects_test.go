@@ -25,6 +25,13 @@ const searchLimit = 20_000
 func TestSimulationFinds(t *testing.T) {
 	for _, defect := range hookedDefects {
 		t.Run(defect.name, func(t *testing.T) {
+			if defect.scenario != "" {
+				if allScenarios()[defect.scenario].findFailure(defect.hooks) == "" {
+					t.Errorf("the scenario %q passes, want it to fail", defect.scenario)
+				}
+				return
+			}
+
 			hooks := defect.hooks
 			hooks.checked = []string{defect.wantBroken}
 
@@ -53,7 +60,7 @@ func searchSeeds(firstSeed uint64, count int, hooks defectHooks) (seed uint64, v
 	return seed, violation
 }
 
-// hookedDefects are defects that the hooks around Next add, each with the promise that it breaks.
+// hookedDefects are defects that the hooks around Next add, each with the promise or the scenario that it breaks.
 var hookedDefects = []struct {
 	name  string
 	hooks defectHooks
@@ -61,6 +68,8 @@ var hookedDefects = []struct {
 	// If TestSimulationFinds takes more than a few seconds, run it with -v and copy the seeds that it logs to here.
 	firstSeed  uint64
 	wantBroken string
+	// scenario names the scenario that finds the defect, instead of a seed and a promise.
+	scenario string
 }{
 	{
 		name:       "the journal is written without a resourceVersion",
@@ -93,9 +102,14 @@ var hookedDefects = []struct {
 		wantBroken: promiseOneTask,
 	},
 	{
-		name:       "the agent's retention is taken as endless",
-		hooks:      defectHooks{next: remembersForever},
-		firstSeed:  699,
+		name:     "the agent's retention is taken as endless",
+		hooks:    defectHooks{next: remembersForever},
+		scenario: "a message isn't replayed after the agent's retention",
+	},
+	{
+		name:       "one Resend makes a third task",
+		hooks:      defectHooks{next: misreads(renewResend)},
+		firstSeed:  1,
 		wantBroken: promiseOneTask,
 	},
 	{
@@ -123,10 +137,9 @@ var hookedDefects = []struct {
 		wantBroken: promiseTruth,
 	},
 	{
-		name:       "a message is sent again with another body",
-		hooks:      defectHooks{next: sendsAnyBody},
-		firstSeed:  2168,
-		wantBroken: promiseOneBody,
+		name:     "a message is sent again with another body",
+		hooks:    defectHooks{next: sendsAnyBody},
+		scenario: "a message isn't replayed with another input",
 	},
 	{
 		name:       "a poll with an older timestamp is written",
@@ -243,10 +256,9 @@ var hookedDefects = []struct {
 		wantBroken: promiseQuestion,
 	},
 	{
-		name:       "a job finishes while a reply is being sent",
-		hooks:      defectHooks{next: finishesDuringReply},
-		firstSeed:  10385,
-		wantBroken: promiseResult,
+		name:     "a job finishes while a reply is being sent",
+		hooks:    defectHooks{next: finishesDuringReply},
+		scenario: "a job waits for the result in the response to a reply",
 	},
 	{
 		name:       "an accepted reply polls the task",
@@ -432,6 +444,14 @@ func ignoreCancelAfterTask(d *v1alpha1.Delegation) {
 
 func ignoreExpectation(d *v1alpha1.Delegation) {
 	d.Spec.Expect = nil
+}
+
+// renewResend takes a Resend that was carried out for a decision about the attempt that it has caused.
+func renewResend(d *v1alpha1.Delegation) {
+	resolution := d.Spec.Resolution
+	if resolution != nil && resolution.Action == v1alpha1.ResolutionResend && d.Status.Attempts == resolution.Attempt+1 {
+		resolution.Attempt++
+	}
 }
 
 func raiseLimit(d *v1alpha1.Delegation) {

@@ -4,16 +4,11 @@
 package simulation
 
 import (
-	"regexp"
 	"slices"
-	"strings"
 	"time"
-
-	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
-	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -47,30 +42,6 @@ func isWithdrawn(d, job *v1alpha1.Delegation) bool {
 		return true
 	}
 	return isReply(d) && (job == nil || record.Read(job).IsStopped())
-}
-
-func reportsFailedCalls(d *v1alpha1.Delegation) bool {
-	reason := d.Status.Reason()
-	return reason == v1alpha1.ReasonAgentUnreachable || reason == v1alpha1.ReasonAgentFailing
-}
-
-// placeholder matches a placeholder in a text.Template.
-var placeholder = regexp.MustCompile(`\{[a-zA-Z]+\}`)
-
-// reports reports whether the Ready condition was made from a template. Several templates have the same reason.
-func reports(d *v1alpha1.Delegation, template text.Template) bool {
-	report := template.Report()
-	if d.Status.Reason() != report.Reason {
-		return false
-	}
-
-	ready := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady)
-	for _, fixedText := range placeholder.Split(report.Message, -1) {
-		if !strings.Contains(ready.Message, fixedText) {
-			return false
-		}
-	}
-	return true
 }
 
 // deadlineStart returns when a deadline that first began at some time has last restarted.

@@ -13,12 +13,10 @@ import (
 )
 
 // groundTruth is what really happened to a Delegation, whatever its status says. A restore removes the attempts and retries that came
-// after the backup. Only the agents' ledger still has them.
+// after the backup, and a forced retry discards the earlier attempts. Only the agents' ledger still has them.
 type groundTruth struct {
 	// manifest is the spec as a user wrote it.
 	manifest v1alpha1.DelegationSpec
-	// createdAt is when the object was last created or restored.
-	createdAt time.Duration
 	// inputVersion is the version of its ConfigMap; 0 while there is none.
 	inputVersion int
 	// alwaysRefused is true if the agent never accepts this message.
@@ -32,18 +30,13 @@ type groundTruth struct {
 	restored bool
 	// backedUp is the version of the last restore, with its status; nil if there was none, or if it came from Git.
 	backedUp *v1alpha1.Delegation
-	// lostJournal is true if a user has removed the journal.
-	lostJournal bool
 
 	attempts []*sendAttempt
 	accepted []*acceptedMessage
-	// failedLookup is true if a lookup got no response.
-	failedLookup bool
-	// missedHistory is true if the call for the history of a response got none.
-	missedHistory bool
+	// everAttempted has the attempts that it has sent itself. Nothing removes one.
+	everAttempted []*sendAttempt
 	// canceledTasks are those that the agent was asked to cancel for it.
-	canceledTasks  []string
-	callsPerMinute windowCounter
+	canceledTasks []string
 
 	// retries are those that the journal has had, the first one at index 0.
 	retries []begunRetry
@@ -54,10 +47,6 @@ type groundTruth struct {
 	// grantedRequests are the numbers of the requests that began a retry.
 	grantedRequests []int32
 
-	// resentIDs are the messageIds of which a user accepts a second delivery.
-	resentIDs []string
-	// forcedIDs are the messageIds that a user gave up with force.
-	forcedIDs []string
 	// replacedIDs are the messageIds that a retry has replaced after the agent had lost their outcome.
 	replacedIDs []string
 
@@ -83,31 +72,22 @@ type questionAsRead struct {
 	realNumber int
 }
 
-// mayArrive reports whether an attempt to send a message may still arrive. The ignored attempt may be nil.
-func (f *groundTruth) mayArrive(messageID string, ignored *sendAttempt) bool {
+// mayArrive reports whether an attempt to send a message may still arrive.
+func (f *groundTruth) mayArrive(messageID string) bool {
 	return slices.ContainsFunc(f.attempts, func(attempt *sendAttempt) bool {
-		return attempt != ignored && attempt.message.id == messageID && attempt.mayArrive()
+		return attempt.message.id == messageID && attempt.mayArrive()
 	})
+}
+
+// mayHaveDelivered reports whether an agent has accepted one of the attempts, or still may.
+func (f *groundTruth) mayHaveDelivered(attempt *sendAttempt) bool {
+	wasAccepted := slices.ContainsFunc(f.accepted, func(acceptance *acceptedMessage) bool { return acceptance.message.sentBy == attempt })
+	return wasAccepted || attempt.mayArrive()
 }
 
 // acceptance returns the first acceptance of a message, or nil if there is none.
 func (f *groundTruth) acceptance(messageID string) *acceptedMessage {
 	return firstWithID(f.accepted, messageID)
-}
-
-// allowsDuplicate reports whether a user has accepted a second delivery of a message, with Resend or force.
-func (f *groundTruth) allowsDuplicate(messageID string) bool {
-	return slices.Contains(f.resentIDs, messageID) || slices.Contains(f.forcedIDs, messageID)
-}
-
-// hasGivenUp reports whether a forced retry has replaced an attempt.
-func (f *groundTruth) hasGivenUp(attempt *sendAttempt) bool {
-	isReplaced := int(attempt.call.Retry.Number) < len(f.retries)
-	return isReplaced && slices.Contains(f.forcedIDs, attempt.message.id)
-}
-
-func (f *groundTruth) wasForced() bool {
-	return len(f.forcedIDs) > 0
 }
 
 func (s *sim) factsOf(d *v1alpha1.Delegation) *groundTruth {

@@ -13,6 +13,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 )
 
+const (
+	// longestDeadline is the longest deliveryDeadline that is drawn.
+	longestDeadline = 6 * time.Hour
+	// forever is longer than any schedule.
+	forever = 10_000 * time.Hour
+)
+
 // schedulePlan is the kind of schedule that a seed plays: who takes part, and what goes wrong how often.
 type schedulePlan struct {
 	replicas int
@@ -21,6 +28,14 @@ type schedulePlan struct {
 	faultPeriod time.Duration
 	// end is when the schedule is over.
 	end time.Duration
+	// faultless is true if there is one manager and nothing goes wrong. Users still act during faultPeriod.
+	faultless bool
+	// restores is true if the cluster may be restored or rebuilt. The agent then remembers, and every job has a messageId.
+	restores bool
+	// reusesMessageID is true if different messages may have the same messageId.
+	reusesMessageID bool
+	// scripted is true in a scenario, where users do nothing by themselves.
+	scripted bool
 	// freshCaches is true if the first list of a process is of the latest revision.
 	freshCaches bool
 	// questions is how often each task asks.
@@ -50,9 +65,9 @@ type agentPlan struct {
 	timeout               time.Duration
 	choosesContextIDs     bool
 
-	// breaksContract is true if the agent makes a second task of a message, or doesn't show a task, although it has promised otherwise.
-	breaksContract bool
-	deduplicates   bool
+	// remembers is true if the agent keeps every task with its whole history, and recognizes or lists every message that it ever got.
+	remembers    bool
+	deduplicates bool
 	// comparesBodies refuses a messageId that it remembers with another body.
 	comparesBodies bool
 
@@ -123,11 +138,16 @@ func (s *sim) drawPlan() schedulePlan {
 		agent:       s.drawAgentPlan(),
 		faultPeriod: s.between(5*time.Second, 20*time.Minute),
 	}
-	plan.end = plan.faultPeriod + 50*time.Minute
+	plan.end = plan.faultPeriod + restTime
+	plan.restores = plan.agent.remembers
+
+	if s.chance(5) {
+		plan.faultless = true
+		plan.replicas = 1
+	}
 
 	outlastsRetention := s.chance(1)
 	if outlastsRetention && plan.agent.listing != listFailing {
-		plan.replicas = 1
 		plan.end = plan.faultPeriod + 80*time.Hour
 	}
 
@@ -181,34 +201,49 @@ func (s *sim) drawAgentPlan() agentPlan {
 	plan.lag = s.between(time.Millisecond, plan.consistencyDelay)
 
 	s.drawContract(&plan)
+	if s.chance(40) {
+		s.makeAgentRemember(&plan)
+	}
 	return plan
 }
 
-// drawContract draws what the owner promises, and whether the agent keeps that promise.
+// drawContract draws what the owner promises. The agent keeps that promise.
 func (s *sim) drawContract(plan *agentPlan) {
 	percentile := s.IntN(100)
 
 	switch {
-	case percentile < 40:
+	case percentile < 45:
 		plan.promisesDeduplication = true
 		plan.deduplicates = true
 		if s.chance(30) {
 			s.makeLookupAuthoritative(plan)
 		}
-	case percentile < 60:
+	case percentile < 65:
 		s.makeLookupAuthoritative(plan)
-	case percentile < 85: // promises nothing
-	case percentile < 90: // deduplicates without declaring it
+	case percentile < 95: // promises nothing
+	default: // deduplicates without declaring it
 		plan.deduplicates = true
 		plan.retention = 72 * time.Hour
-	case percentile < 95: // declares deduplication without doing it
-		plan.promisesDeduplication = true
-		plan.breaksContract = true
-	default: // lists its tasks later than it declares
-		s.makeLookupAuthoritative(plan)
-		plan.breaksContract = true
-		plan.listing = listLagging
-		plan.lag = 4 * plan.consistencyDelay
+	}
+}
+
+// makeAgentRemember lets the agent tell what it has got, even if the cluster has lost its records.
+func (s *sim) makeAgentRemember(plan *agentPlan) {
+	plan.remembers = true
+	plan.retention = forever
+	plan.lookupRetention = forever
+	plan.keepsTasks = true
+	plan.showsHistory = true
+	plan.dropsMetadata = false
+	plan.respondsWithoutHistory = false
+	if plan.promisesDeduplication {
+		return
+	}
+
+	plan.directPercent = 0
+	plan.listing = pick(s, listComplete, listLagging)
+	if plan.lookup == v1alpha1.LookupNone {
+		plan.lookup = v1alpha1.LookupBestEffort
 	}
 }
 
@@ -245,16 +280,6 @@ func (p *agentPlan) contract(remote remoteAgentSettings) outbox.Agent {
 		agent.Lookup = v1alpha1.LookupBestEffort
 	}
 	return agent
-}
-
-// supportsLookups reports whether both the contract and the agent offer ListTasks. The calls may still fail.
-func (p *agentPlan) supportsLookups() bool {
-	return p.lookup != v1alpha1.LookupNone && p.listing != listUnsupported
-}
-
-// listsTasks reports whether ListTasks works, sooner or later.
-func (p *agentPlan) listsTasks() bool {
-	return p.listing == listComplete || p.listing == listLagging
 }
 
 // dice is a source of randomness that depends only on the seed. It draws only integers, so that a seed plays the same schedule on every
@@ -294,4 +319,11 @@ func (r dice) jitter(duration time.Duration) time.Duration {
 // pick draws one of the choices. A choice that is listed twice is twice as likely.
 func pick[T any](s *sim, choices ...T) T {
 	return choices[s.IntN(len(choices))]
+}
+
+// shift removes the first element of a queue, and returns it.
+func shift[T any](queue *[]T) T {
+	first := (*queue)[0]
+	*queue = (*queue)[1:]
+	return first
 }

@@ -4,19 +4,16 @@
 package simulation
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/delegation-dev/delegation-operator/test/util/census"
 )
 
 // The promises that the simulation checks. A number is that of the row in docs/contributing/promises.md which makes the promise. The
 // others are what those depend on.
 const (
 	promiseEnds         = "P1: every Delegation ends, or says what it waits for"
-	promiseOneTask      = "P2: one task for one intent"
-	promiseOneInDoubt   = "P3: at most one send of unknown outcome"
+	promiseOneTask      = "P2: one task, and one more for each consent"
+	promiseOneInDoubt   = "P3: no resend in doubt without consent"
 	promiseOneBody      = "P4: one body under one messageId"
 	promiseForward      = "P5: forward only"
 	promiseQuiet        = "P6: quiet at rest"
@@ -38,18 +35,17 @@ const (
 	promiseStopped      = "P12: nothing begins after a cancel or a deletion"
 	promiseClass        = "every reason has a class, which is final exactly if the Delegation is finished"
 	promiseOwnResult    = "P4: no result of another message"
-	promiseFound        = "no result that the agent shows is lost"
+	promiseFound        = "P16: a job continues from its receipt"
 	promiseDeadline     = "a deadline alone ends no task"
 	promiseContext      = "P22: no message enters a context in which another task is unfinished"
 	promiseEvidence     = "P17: a job completes only with its evidence, a user's decision or a receipt's outcome"
 	promiseNoRerun      = "P18: an unmet expectation causes no send"
 	promiseWorkOnce     = "P19: no retry without consent follows a tool's work"
 	promiseSucceeded    = "Succeeded is True exactly for completed work"
-	promiseRealDoubt    = "no message is in doubt without need"
+	promiseRealDoubt    = "P14: only a fault makes a message Unknown"
 	promiseTaskKept     = "no task that the agent has counts as lost"
 	promiseResendLimit  = "automatic resends are limited"
 	promiseNoLoop       = "no decision loops"
-	promisePace         = "a Delegation causes a bounded number of steps"
 )
 
 // brokenPromise is a promise that was broken.
@@ -58,28 +54,15 @@ type brokenPromise struct {
 	detail  string
 }
 
-// violate ends the schedule, if the promise is checked and isn't waived. The first violation is the one that counts.
+// violate ends the schedule, if the promise is checked. The first violation is the one that counts.
 func (s *sim) violate(promise, format string, args ...any) {
-	s.violateUnless("", promise, format, args...)
-}
-
-// violateUnless is violate, unless there is an exception for this message.
-func (s *sim) violateUnless(exception excuse, promise, format string, args ...any) {
 	isChecked := s.hooks.checked == nil || slices.Contains(s.hooks.checked, promise)
 	if s.violation != nil || !isChecked {
 		return
 	}
 
-	detail := fmt.Sprintf(format, args...)
-	exception = cmp.Or(exception, s.waiverOf(promise))
-	if exception != "" {
-		s.excuses = append(s.excuses, census.Excuse{Promise: promise, Reason: string(exception)})
-		s.trace("", "", "not promised, because %s: %s", exception, detail)
-		return
-	}
-
-	s.violation = &brokenPromise{promise: promise, detail: detail}
-	s.trace("", "", "BROKEN %s: %s", promise, detail)
+	s.violation = &brokenPromise{promise: promise, detail: fmt.Sprintf(format, args...)}
+	s.trace("", "", "BROKEN %s: %s", promise, s.violation.detail)
 }
 
 // aborted takes the place of the promise in a schedule that the model couldn't play to its end.

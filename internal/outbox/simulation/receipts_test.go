@@ -19,6 +19,7 @@ const maxRecreations = 4
 
 // reapply creates a job that users delete and apply again.
 func (s *sim) reapply() {
+	s.plan.reusesMessageID = true
 	id := s.submit("a", func(d *v1alpha1.Delegation) {
 		d.Spec.MessageID = "m-a"
 		d.Spec.ContextID = pick(s, "", "c-a")
@@ -70,31 +71,8 @@ func (s *sim) createSuccessor(predecessorID int, name string) {
 	}
 }
 
-// deletedJob is a job that has disappeared, with the attempts that the cluster has to remember from then on. It doesn't depend on
-// whether the product has written a receipt.
-type deletedJob struct {
-	revision int
-	attempts []*sendAttempt
-}
-
-// noteDeletion runs when a deleted Delegation disappears. Only a job with a user's messageId is remembered, without the attempts that a
-// user has given up.
-func (s *sim) noteDeletion(id int) {
-	facts := s.facts[id]
-	if facts.manifest.MessageID != "" && facts.manifest.Continues == nil {
-		attempts := slices.DeleteFunc(slices.Clone(facts.attempts), facts.hasGivenUp)
-		s.deletions = append(s.deletions, deletedJob{revision: s.server.revision, attempts: attempts})
-	}
-}
-
-// isRemembered reports whether the cluster has to know about an attempt of a deleted job.
-func (s *sim) isRemembered(attempt *sendAttempt) bool {
-	return slices.ContainsFunc(s.deletions, func(deletion deletedJob) bool { return slices.Contains(deletion.attempts, attempt) })
-}
-
 // restoreReceipts drops what the cluster has learned about deleted jobs since a backup.
 func (s *sim) restoreReceipts(backup clusterBackup) {
-	s.deletions = slices.DeleteFunc(s.deletions, func(deletion deletedJob) bool { return deletion.revision > backup.revision })
 	s.server.receipts = slices.DeleteFunc(s.server.receipts, func(receipt receiptVersion) bool { return receipt.revision > backup.revision })
 }
 
@@ -149,9 +127,7 @@ func (s *sim) inherit(id int, predecessor *groundTruth) {
 	facts.attempts = slices.Clone(predecessor.attempts)
 	facts.accepted = s.acceptancesOf(facts.attempts)
 	facts.retries = slices.Clone(predecessor.retries)
-	facts.forcedIDs = append(facts.forcedIDs, predecessor.forcedIDs...)
-	facts.replacedIDs = append(facts.replacedIDs, predecessor.replacedIDs...)
-	facts.lostJournal = facts.lostJournal || predecessor.lostJournal
+	facts.replacedIDs = slices.Clone(predecessor.replacedIDs)
 
 	s.extend()
 }

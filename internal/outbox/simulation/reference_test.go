@@ -13,7 +13,6 @@ import (
 const (
 	deadlineGrace   = time.Minute
 	deletionTimeout = 5 * time.Minute
-	maxBusyAttempts = 16
 	maxResends      = 5
 )
 

@@ -83,6 +83,7 @@ func (r *fakeReplica) query(scope *reconcileScope, call outbox.Call, done func(*
 	facts := s.facts[scope.id]
 	agent := s.agents[scope.endpoint]
 	serve := func() wire.Result {
+		agent.calls[call.Operation]++
 		if call.Operation == wire.CancelTask {
 			facts.canceledTasks = append(facts.canceledTasks, call.TaskID)
 			if result, skip := caller.SkipCancel(agent.getTask(call.TaskID)); skip {
@@ -93,14 +94,7 @@ func (r *fakeReplica) query(scope *reconcileScope, call outbox.Call, done func(*
 		return agent.confirm(call.Operation, agent.mislead(agent.handle(call)))
 	}
 
-	r.roundTrip(serve, func(result wire.Result) {
-		isLookup := call.Operation == wire.ListTasks || call.Operation == wire.SearchTask
-		succeeded := result.Outcome == wire.Accepted || result.Outcome == wire.Absent
-		if isLookup && !succeeded {
-			facts.failedLookup = true
-		}
-		done(&outbox.CallResult{Result: result})
-	})
+	r.roundTrip(serve, func(result wire.Result) { done(&outbox.CallResult{Result: result}) })
 }
 
 // roundTrip carries a call to the agent and its response back. Either may get lost.

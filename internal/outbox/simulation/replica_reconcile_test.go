@@ -99,7 +99,6 @@ func (r *fakeReplica) takeStep(scope *reconcileScope, steps int) {
 	if s.tracing {
 		s.trace(r.name, scope.delegation.Name, "%s", formatStep(step))
 	}
-	s.checkPace(r, scope.id, step)
 
 	switch step := step.(type) {
 	case outbox.Call:

@@ -25,8 +25,6 @@ type sendAttempt struct {
 	job     *v1alpha1.Delegation
 	call    outbox.Call
 	message wireMessage
-	// checkedAt is the start of the poll that preceded a reply, or else of the attempt.
-	checkedAt time.Time
 	// decidedAt is when the attempt was checked against its deadlines. A reply reads its job between that and its start.
 	decidedAt time.Time
 
@@ -41,8 +39,6 @@ type sendAttempt struct {
 	journal string
 	// revision is the one that got the journal; 0 if none did.
 	revision int
-	// unconfirmed is true if its journal write got no response.
-	unconfirmed bool
 	// transmitted is true if bytes of it were on the wire.
 	transmitted bool
 	// artifactID names the artifact in its response, or is empty if there is none.
@@ -150,11 +146,6 @@ func (r *fakeReplica) send(scope *reconcileScope, call outbox.Call, done func(*o
 	attempt.journal = write.desired.Annotations[v1alpha1.JournalAnnotation]
 	s.facts[scope.id].attempts = append(s.facts[scope.id].attempts, attempt)
 
-	task := attempt.agent.task(attempt.message.taskID)
-	if task != nil && s.facts[scope.id].readQuestion.Repeated {
-		task.miscounted = true
-	}
-
 	if s.hooks.beforeSend != nil {
 		s.hooks.beforeSend(attempt)
 	}
@@ -199,11 +190,6 @@ func (r *fakeReplica) newAttempt(scope *reconcileScope, call outbox.Call, done f
 		done:        done,
 	}
 
-	attempt.checkedAt = attempt.Started
-	if poll := r.memory(scope.id).Calls[outbox.CallKey{Operation: wire.GetTask, TaskID: call.Envelope.TaskID}]; poll != nil {
-		attempt.checkedAt = poll.Started
-	}
-
 	attempt.message = wireMessage{
 		id:          call.Envelope.MessageID,
 		contextID:   call.Envelope.ContextID,
@@ -245,7 +231,6 @@ func (r *fakeReplica) handleJournalResponse(scope *reconcileScope, attempt *send
 		s.trace(r.name, s.server.nameOf(attempt.id), "attempt %d is not journalled: %v", attempt.Number, err)
 		attempt.end(nil)
 	default:
-		attempt.unconfirmed = true
 		attempt.end(&wire.Result{Outcome: wire.NotSent, Code: wire.CodeJournalWriteFailed, Detail: err.Error()})
 	}
 }
@@ -297,6 +282,8 @@ func (r *fakeReplica) transmit(attempt *sendAttempt) {
 		return
 	}
 
+	facts := s.facts[attempt.id]
+	facts.everAttempted = append(facts.everAttempted, attempt)
 	s.checkSend(attempt)
 	attempt.state = attemptInTransit
 	attempt.transmitted = true
@@ -372,7 +359,4 @@ func (r *fakeReplica) fetchHistory(attempt *sendAttempt, task *wire.Task) {
 	}
 
 	caller.CopyHistory(task, polled)
-	if task.HistoryIncomplete {
-		s.facts[attempt.id].missedHistory = true
-	}
 }

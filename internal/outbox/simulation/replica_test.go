@@ -58,9 +58,6 @@ type replicaMemory struct {
 	sending bool
 	// attemptWithResult is the reply's attempt whose response in this reconcile had a result, or nil if there is none.
 	attemptWithResult *sendAttempt
-
-	stepsPerInstant windowCounter
-	stepsPerSecond  windowCounter
 }
 
 func (r *fakeReplica) memory(id int) *replicaMemory {
@@ -93,9 +90,13 @@ func (r *fakeReplica) after(delay time.Duration, run func()) {
 	r.at(r.sim.elapsed+delay, run)
 }
 
+func (r *fakeReplica) mayLead() bool {
+	return r.number == 1 || r.sim.elapsed < r.sim.faultsEnd
+}
+
 func (r *fakeReplica) boot() {
 	s := r.sim
-	if r.up || s.managersStopped {
+	if r.up || s.managersStopped || !r.mayLead() {
 		return
 	}
 

@@ -19,6 +19,7 @@ func (r *fakeReplica) presumeAttempt(scope *reconcileScope, step outbox.PresumeA
 	r.sim.abortOnError(caller.ApplyEarlierAttempt(desired, step.Journal))
 
 	r.request(scope, r.newWrite(scope, verbPresume, step, desired), func(*v1alpha1.Delegation) {
+		r.sim.extend()
 		r.memory(scope.id).Calls = nil
 		r.reload(scope.id, steps+1)
 	})
@@ -42,12 +43,4 @@ func (s *sim) checkUnsentSinceBackup(attempt *sendAttempt, d *v1alpha1.Delegatio
 	if wasNeverSent && continuesBackup && !hasPromise {
 		s.violate(promiseOneTask, "attempt %d of %s begins, and the old cluster may have made it after the backup", attempt.Number, d.Name)
 	}
-}
-
-// checkPresumedAttempt runs when a job records an attempt that it hasn't made. Only a restore justifies that.
-func (s *sim) checkPresumedAttempt(id int, d *v1alpha1.Delegation) {
-	if !s.facts[id].restored {
-		s.violate(promiseRealDoubt, "%s presumes an attempt, and was never restored", d.Name)
-	}
-	s.extend()
 }

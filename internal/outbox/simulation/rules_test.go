@@ -5,6 +5,8 @@ package simulation
 
 import (
 	"fmt"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/test/util/defects"
@@ -20,6 +22,12 @@ func TestSimulationNeedsEachRule(t *testing.T) {
 
 	for _, rule := range removedRules {
 		t.Run(rule.removal.Name, func(t *testing.T) {
+			if rule.scenario != "" {
+				subtest := regexp.QuoteMeta(strings.ReplaceAll(rule.scenario, " ", "_"))
+				binary.RequireFound(t, rule.removal, "-test.run=TestScenarios/^"+subtest+"$")
+				return
+			}
+
 			binary.RequireFound(t, rule.removal,
 				"-test.run=TestSimulation$",
 				"-test.failfast",
@@ -31,13 +39,15 @@ func TestSimulationNeedsEachRule(t *testing.T) {
 	}
 }
 
-// removedRules are rules of the decision, each with the promise that depends on it.
+// removedRules are rules of the decision, each with the promise or the scenario that depends on it.
 var removedRules = []struct {
 	// removal takes the rule out with a statement at the beginning of one function.
 	removal defects.Defect
 	// firstSeed is where the search for a broken promise begins.
 	firstSeed  uint64
 	wantBroken string
+	// scenario names the scenario that needs the rule, instead of a seed and a promise.
+	scenario string
 }{
 	{
 		removal: defects.Defect{
@@ -76,8 +86,7 @@ var removedRules = []struct {
 			Function:  "planEndAfterLookup",
 			Statement: "return dec.planNotSent(report, Wait{})",
 		},
-		firstSeed:  3375,
-		wantBroken: promiseFound,
+		scenario: "a rebuilt job that has expired finds its task",
 	},
 	{
 		removal: defects.Defect{
@@ -86,8 +95,7 @@ var removedRules = []struct {
 			Function:  "planRetryLookup",
 			Statement: "return nil",
 		},
-		firstSeed:  1880,
-		wantBroken: promiseFound,
+		scenario: "a rebuilt job follows the retry that a user has requested",
 	},
 	{
 		removal: defects.Defect{
@@ -96,8 +104,7 @@ var removedRules = []struct {
 			Function:  "explainUndelivered",
 			Statement: "return report",
 		},
-		firstSeed:  2562,
-		wantBroken: promiseFound,
+		scenario: "a rebuilt job that has expired admits an earlier delivery",
 	},
 	{
 		removal: defects.Defect{
@@ -116,8 +123,7 @@ var removedRules = []struct {
 			Function:  "mayRepeatWork",
 			Statement: "return dec.spec.SafeToRepeat",
 		},
-		firstSeed:  705,
-		wantBroken: promiseOneTask,
+		scenario: "safeToRepeat doesn't resend a restored attempt",
 	},
 	{
 		removal: defects.Defect{
@@ -136,8 +142,7 @@ var removedRules = []struct {
 			Function:  "usedCurrentEndpoint",
 			Statement: "return true",
 		},
-		firstSeed:  875,
-		wantBroken: promiseOneTask,
+		scenario: "a message isn't replayed at another endpoint",
 	},
 	{
 		removal: defects.Defect{
@@ -146,8 +151,7 @@ var removedRules = []struct {
 			Function:  "planRecovery",
 			Statement: "dec.attempt.Contract = dec.currentContract()",
 		},
-		firstSeed:  4831,
-		wantBroken: promiseOneTask,
+		scenario: "a promise doesn't cover an earlier attempt",
 	},
 	{
 		removal: defects.Defect{
@@ -156,8 +160,7 @@ var removedRules = []struct {
 			Function:  "hasTaskElsewhere",
 			Statement: "return false",
 		},
-		firstSeed:  44,
-		wantBroken: promiseTaskKept,
+		scenario: "a job waits for the endpoint that has its task",
 	},
 	{
 		removal: defects.Defect{
@@ -166,8 +169,7 @@ var removedRules = []struct {
 			Function:  "canRetryLostTask",
 			Statement: "return dec.canRetryAutomatically(dec.Now)",
 		},
-		firstSeed:  2149,
-		wantBroken: promiseRetries,
+		scenario: "spec.retry alone doesn't repeat a lost task",
 	},
 	{
 		removal: defects.Defect{
@@ -276,8 +278,7 @@ var removedRules = []struct {
 			Function:  "hasOtherBody",
 			Statement: "return false",
 		},
-		firstSeed:  2168,
-		wantBroken: promiseOneBody,
+		scenario: "a message isn't replayed with another input",
 	},
 	{
 		removal: defects.Defect{
@@ -326,8 +327,7 @@ var removedRules = []struct {
 			Function:  "ownsEveryTaskInContext",
 			Statement: "return false",
 		},
-		firstSeed:  2170,
-		wantBroken: promiseFound,
+		scenario: "a task without a history is found by its context",
 	},
 	{
 		removal: defects.Defect{
@@ -336,8 +336,7 @@ var removedRules = []struct {
 			Function:  "isForJournaledAttempt",
 			Statement: "result.unconfirmedSince = result.Attempt.Started",
 		},
-		firstSeed:  720,
-		wantBroken: promiseRealDoubt,
+		scenario: "journal writes without a response leave no doubt",
 	},
 	{
 		removal: defects.Defect{
@@ -356,7 +355,6 @@ var removedRules = []struct {
 			Function:  "requireNoOpenTaskInContext",
 			Statement: "return nil",
 		},
-		firstSeed:  1393,
-		wantBroken: promiseContext,
+		scenario: "a job waits for an orphaned task in its context",
 	},
 }

@@ -37,6 +37,8 @@ type fakeServer struct {
 	restoredRevision int
 	objects          []*objectHistory
 	receipts         []receiptVersion
+	// nextFaults are what a scenario lets go wrong with the next writes.
+	nextFaults []writeFault
 }
 
 // objectHistory is the history of one Delegation.
@@ -84,6 +86,17 @@ func (o *objectHistory) hasVersion(matches func(*v1alpha1.Delegation) bool) bool
 // current returns a Delegation as it is now, or nil if it is gone.
 func (srv *fakeServer) current(id int) *v1alpha1.Delegation {
 	return srv.objects[id].asOf(srv.revision)
+}
+
+// list returns the Delegations that exist now.
+func (srv *fakeServer) list() []*v1alpha1.Delegation {
+	var existing []*v1alpha1.Delegation
+	for id := range srv.objects {
+		if d := srv.current(id); d != nil {
+			existing = append(existing, d)
+		}
+	}
+	return existing
 }
 
 // byName returns the Delegation that has a name now, or nil if there is none.
@@ -201,6 +214,10 @@ func (srv *fakeServer) request(write *writeRequest, done func(*v1alpha1.Delegati
 func (srv *fakeServer) drawFault(replica *fakeReplica) writeFault {
 	s := srv.sim
 
+	if len(srv.nextFaults) > 0 {
+		return shift(&srv.nextFaults)
+	}
+
 	fails := s.faulty(s.plan.apiErrorPercent)
 	if !fails && replica.lastWriteFailed {
 		fails = s.faulty(40) // an outage often outlasts the first retry
@@ -234,7 +251,7 @@ func (srv *fakeServer) apply(write *writeRequest) (*v1alpha1.Delegation, error) 
 	srv.sim.react(write.id, old, next)
 
 	if next.DeletionTimestamp != nil && len(next.Finalizers) == 0 {
-		srv.purge(write.id)
+		srv.put(write.id, nil)
 	} else {
 		srv.put(write.id, next)
 	}
@@ -344,7 +361,7 @@ func (srv *fakeServer) remove(id int) {
 		return
 	}
 	if len(d.Finalizers) == 0 {
-		srv.purge(id)
+		srv.put(id, nil)
 		return
 	}
 
@@ -352,12 +369,6 @@ func (srv *fakeServer) remove(id int) {
 	marked.DeletionTimestamp = &metav1.Time{Time: srv.sim.now().Truncate(time.Second)}
 	marked.Generation++
 	srv.put(id, &marked)
-}
-
-// purge makes a deleted object disappear.
-func (srv *fakeServer) purge(id int) {
-	srv.put(id, nil)
-	srv.sim.noteDeletion(id)
 }
 
 // edit makes a user's change to the current version, and reports whether it was accepted.

@@ -5,15 +5,12 @@ package simulation
 
 import (
 	"flag"
-	"fmt"
 	"runtime"
 	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"github.com/delegation-dev/delegation-operator/test/util/census"
 )
 
 var (
@@ -21,6 +18,8 @@ var (
 	schedulesFlag = flag.Int("schedules", 5_000, "how many schedules TestSimulation runs; for 1 it prints the transcript")
 	promiseFlag   = flag.String("promise", "", "the only promise that TestSimulation checks")
 )
+
+const repeatCommand = "go test ./internal/outbox/simulation -run 'TestSimulation$' -seed=%d -schedules=1 -v"
 
 // TestSimulation plays many schedules of faults against the decision and checks its promises. It continues after a failure, unless
 // -failfast is set. To see one schedule:
@@ -46,16 +45,20 @@ func TestSimulation(t *testing.T) {
 		return
 	}
 
-	var outcomes census.Census
+	failsFast := flag.Lookup("test.failfast").Value.String() == "true"
+	var played, failed int
 	playSeeds(*seedFlag, count, hooks, func(s *sim) bool {
-		outcomes.Add(s.outcome())
-		return !outcomes.ShouldStop()
+		played++
+		if s.violation == nil {
+			return true
+		}
+
+		failed++
+		t.Errorf("seed %d breaks %q: %s\nto repeat it: "+repeatCommand, s.seed, s.violation.promise, s.violation.detail, s.seed)
+		return !failsFast
 	})
 
-	t.Log(outcomes.Summary())
-	if outcomes.Failures() > 0 {
-		t.Fail()
-	}
+	t.Logf("Of %d schedules, %d broke a promise.", played, failed)
 }
 
 // playSeeds plays consecutive seeds on all cores. It passes each finished schedule to report, one at a time, and starts no further one
@@ -92,15 +95,6 @@ func playSeeds(firstSeed uint64, count int, hooks defectHooks, report func(*sim)
 		workers.Go(work)
 	}
 	workers.Wait()
-}
-
-func (s *sim) outcome() census.Outcome {
-	outcome := census.Outcome{Seed: s.seed, Excuses: s.excuses}
-	if s.violation != nil {
-		outcome.Broken = fmt.Sprintf("%q: %s", s.violation.promise, s.violation.detail)
-		outcome.Command = fmt.Sprintf("go test ./internal/outbox/simulation -run 'TestSimulation$' -seed=%d -schedules=1 -v", s.seed)
-	}
-	return outcome
 }
 
 // replaySeed plays one seed and returns its transcript too.

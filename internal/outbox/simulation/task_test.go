@@ -56,10 +56,6 @@ type fakeTask struct {
 	replies        []acceptedReply
 	// skippedQuestion is true if the task has completed without a reply to its latest question.
 	skippedQuestion bool
-	// miscounted is true if a reply was attempted for a repeated question, which the task may only have seemed to ask.
-	miscounted bool
-	// lateReplies are the messageIds of replies to a repeated question that arrived after the task had continued.
-	lateReplies []string
 }
 
 // taskStatus is a task from a time on.
@@ -95,6 +91,10 @@ func (a *fakeAgent) startTask(message wireMessage) *fakeTask {
 		task.listedAt += s.between(time.Millisecond, a.plan.lag)
 	}
 	task.script = s.drawScript()
+	if s.plan.scripted { // it works until the scenario moves it, and calls no tool
+		task.script = task.script[:1]
+		task.answer = answerDeclined
+	}
 	task.addToHistory(message)
 	a.tasks = append(a.tasks, task)
 

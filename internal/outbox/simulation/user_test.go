@@ -31,7 +31,7 @@ func (s *sim) planEdit(id int) {
 	delay := s.between(time.Millisecond, s.plan.faultPeriod+10*time.Minute)
 	undoDelay := s.between(time.Millisecond, s.plan.faultPeriod)
 
-	switch s.IntN(6) {
+	switch s.IntN(5) {
 	case 0:
 		s.after(delay, s.cancelAction(id))
 	case 1, 2:
@@ -41,19 +41,21 @@ func (s *sim) planEdit(id int) {
 		if s.chance(80) {
 			s.after(undoDelay, s.editAction(id, "lets go", func(d *v1alpha1.Delegation) { d.Spec.Suspend = false }))
 		}
-	case 4:
+	default:
 		s.after(delay, func() { s.setInput(id, s.IntN(3)) })
 		if s.chance(70) {
 			s.after(delay+undoDelay, func() { s.setInput(id, 1) })
 		}
-	default:
-		s.after(delay, s.editAction(id, "drops the journal", func(d *v1alpha1.Delegation) { s.dropJournal(id, d) }))
 	}
 }
 
 // react schedules what users do about a change that they see.
 func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
-	if hasNewQuestion(old, next) && !s.quiet {
+	if s.plan.scripted {
+		return
+	}
+
+	if hasNewQuestion(old, next) {
 		for range 2 { // two users may reply to the same question
 			s.planReply(next)
 		}
@@ -64,6 +66,11 @@ func (s *sim) react(id int, old, next *v1alpha1.Delegation) {
 		changeInput := func() { s.setInput(id, 2) }
 		delay := s.between(time.Millisecond, 10*time.Second)
 		s.after(delay, pick(s, cancelFirstJob, s.cancelAction(id), s.deleteAction(id), changeInput))
+	}
+
+	becomesUnknown := next.Status.Phase == v1alpha1.PhaseUnknown && old.Status.Phase != v1alpha1.PhaseUnknown
+	if becomesUnknown && s.faulty(40) {
+		s.after(s.between(time.Second, time.Minute), func() { s.resolve(id) })
 	}
 
 	if !isReply(next) && old.Status.Reason() != next.Status.Reason() {
@@ -106,16 +113,24 @@ func (s *sim) planReply(job *v1alpha1.Delegation) {
 	}
 
 	question := job.Status.OpenQuestion()
-	read := questionAsRead{Question: question, taskID: job.Status.TaskID, realNumber: int(question.Number)}
-	if question.Internal.NumberUncertain || s.factsOf(job).restored {
-		read.realNumber = s.taskOf(job).questionNumber
+	task := s.taskOf(job)
+
+	// The agent may only be slow to leave a question that has a reply. The user checks that.
+	isReallyAsked := task.isAsking() && task.questionText == question.Preview
+	if question.Repeated && !isReallyAsked {
+		return
+	}
+
+	read := questionAsRead{Question: question, taskID: task.id, realNumber: int(question.Number)}
+	if question.Repeated || question.Internal.NumberUncertain || s.factsOf(job).restored {
+		read.realNumber = task.questionNumber
 	}
 
 	s.after(s.between(10*time.Millisecond, 5*time.Minute), func() { s.submitReply(job.Name, read) })
 }
 
 func (s *sim) submitReply(jobName string, read questionAsRead) {
-	if len(s.facts) > maxReplies || s.quiet {
+	if len(s.facts) > maxReplies {
 		return
 	}
 
@@ -151,7 +166,7 @@ func (s *sim) resumeSuspendedReplies() {
 func (s *sim) requestRetry(id int) {
 	read := s.server.current(id)
 	facts := s.facts[id]
-	if read == nil || facts.retryRequests == maxRetryRequests || s.quiet {
+	if read == nil || facts.retryRequests == maxRetryRequests {
 		return
 	}
 	facts.retryRequests++
@@ -159,7 +174,7 @@ func (s *sim) requestRetry(id int) {
 
 	blind := s.chance(30)
 	request := record.Read(read).NextRetryRequest()
-	request.Force = s.chance(40)
+	request.Force = s.chance(40) && s.canTellMessagesApart()
 	delay := s.apiLatency()
 	if blind {
 		delay = s.between(time.Millisecond, 5*time.Minute)
@@ -168,15 +183,29 @@ func (s *sim) requestRetry(id int) {
 	s.after(delay, func() {
 		s.extend()
 
-		written := false
 		if blind || s.server.current(id) == read {
-			written = s.server.edit(id, func(d *v1alpha1.Delegation) { d.Spec.RetryRequest = &request })
+			s.writeRetryRequest(id, request)
 		}
-		if written && request.Force {
-			facts.forcedIDs = append(facts.forcedIDs, request.MessageID)
-		}
-		s.trace("user", read.Name, "requests a retry %+v: %t", request, written)
 	})
+}
+
+// canTellMessagesApart reports whether the operator can tell which message a task with a messageId was made of. After a forced retry,
+// only the agent's history shows that.
+func (s *sim) canTellMessagesApart() bool {
+	return s.plan.agent.remembers || !s.plan.reusesMessageID
+}
+
+func (s *sim) writeRetryRequest(id int, request v1alpha1.RetryRequest) {
+	written := s.server.edit(id, func(d *v1alpha1.Delegation) { d.Spec.RetryRequest = &request })
+	s.trace("user", s.server.nameOf(id), "requests a retry %+v: %t", request, written)
+	if !written {
+		return
+	}
+
+	s.noteConsent(consentRetry, id, request.MessageID, request.Number)
+	if request.Force {
+		s.noteConsent(consentForce, id, request.MessageID, request.Number)
+	}
 }
 
 // editAction returns an event in which a user edits a Delegation.
@@ -200,7 +229,18 @@ func (s *sim) retryLimitAction(id int, limit int32) func() {
 }
 
 func (s *sim) deleteAction(id int) func() {
-	return func() { s.delete(id) }
+	return func() {
+		if s.mayGiveUp(id) {
+			s.delete(id)
+		}
+	}
+}
+
+// mayGiveUp reports whether a user may abandon or delete a Delegation. If that is a reply, only the task's history can tell its question
+// from a later one with the same text.
+func (s *sim) mayGiveUp(id int) bool {
+	agent := &s.plan.agent
+	return s.facts[id].manifest.Continues == nil || agent.showsHistory || agent.repeatPercent == 0
 }
 
 func (s *sim) delete(id int) {
@@ -209,18 +249,6 @@ func (s *sim) delete(id int) {
 
 	s.facts[id].deleted = true
 	s.server.remove(id)
-}
-
-// dropJournal removes the annotation, as a tool might that doesn't know it. It does nothing while a manager may be sending.
-func (s *sim) dropJournal(id int, d *v1alpha1.Delegation) {
-	for _, attempt := range s.facts[id].attempts {
-		if attempt.mayArrive() || attempt.state == attemptQueued || s.now().Before(attempt.Deadline) {
-			return
-		}
-	}
-
-	s.facts[id].lostJournal = true
-	delete(d.Annotations, v1alpha1.JournalAnnotation)
 }
 
 // setInput changes the ConfigMap that a part takes its content from. Version 0 removes it.
@@ -261,16 +289,29 @@ func (s *sim) resolve(id int) {
 	if action == v1alpha1.ResolutionDone && facts.acceptance(messageID) == nil { // the user has checked
 		action = v1alpha1.ResolutionAbandon
 	}
+
+	// The copy of a reply that has arrived may reach the next question.
+	hasArrived := facts.acceptance(messageID) != nil || facts.mayArrive(messageID)
+	repeatsReply := action == v1alpha1.ResolutionResend && isReply(d) && hasArrived
+	if repeatsReply || (action == v1alpha1.ResolutionAbandon && !s.mayGiveUp(id)) {
+		return
+	}
+
 	resolution := record.Read(d).NextResolution(action)
 	if resolution.Action == v1alpha1.ResolutionAdopt {
 		resolution.TaskID = s.drawTaskToAdopt(facts, messageID)
 	}
+	s.writeResolution(id, resolution)
+}
 
+func (s *sim) writeResolution(id int, resolution v1alpha1.Resolution) {
+	s.extend()
 	written := s.server.edit(id, func(d *v1alpha1.Delegation) { d.Spec.Resolution = &resolution })
+	s.trace("user", s.server.nameOf(id), "decides %s %s: %t", resolution.Action, resolution.TaskID, written)
+
 	if written && resolution.Action == v1alpha1.ResolutionResend {
-		facts.resentIDs = append(facts.resentIDs, messageID)
+		s.noteConsent(consentResend, id, s.server.current(id).Status.Delivery.MessageID, resolution.Attempt)
 	}
-	s.trace("user", d.Name, "decides %s %s: %t", resolution.Action, resolution.TaskID, written)
 }
 
 // drawTaskToAdopt returns the id of a task of the message, or a wrong id if there is none or the user overlooks it.

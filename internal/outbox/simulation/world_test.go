@@ -9,15 +9,14 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
 	"github.com/delegation-dev/delegation-operator/internal/record"
-	"github.com/delegation-dev/delegation-operator/test/util/census"
 )
 
 const (
-	// maxEvents bounds a schedule. With one replica, more events mean a loop. Concurrent replicas may contradict each other in the
-	// status for as long as both run, so their schedule just ends there.
+	// maxEvents bounds the events after the last fault. More of them mean a loop.
 	maxEvents = 100_000
-	// restTime is how long after the last change at the agent, or the last retry, everything has to be at rest.
-	restTime = 20 * time.Minute
+	// restTime is how long after the last fault, the last action of a user and the last change at the agent everything has to be at rest.
+	// It outlasts every deadline of a Delegation.
+	restTime = longestDeadline + 30*time.Minute
 )
 
 // sim is one schedule: a model of everything around the decision, driven by one seed. Packages outbox and caller are the product's own.
@@ -42,19 +41,17 @@ type sim struct {
 	summaries map[*v1alpha1.Delegation]*record.Summary
 
 	facts []*groundTruth
-	// deletions are the jobs that have disappeared, unless a restore has set the cluster back to an earlier time.
-	deletions []deletedJob
+	// consents are what users have permitted. No restore changes them.
+	consents []consent
 
 	// faultsEnd is when the last fault is over.
 	faultsEnd time.Duration
 	// managersStopped is true if an administrator has stopped all managers.
 	managersStopped bool
-	// quiet is set while checkQuiet runs: no write and no call for a finished Delegation is allowed then.
+	// quiet is set while checkQuiet runs: everything is at rest then.
 	quiet bool
 
 	violation *brokenPromise
-	// excuses has an entry for each broken promise that an exception has excused.
-	excuses []census.Excuse
 	// tracing is true if the transcript is kept.
 	tracing    bool
 	transcript []string
@@ -90,43 +87,74 @@ func newSim(seed uint64, hooks defectHooks) *sim {
 func (s *sim) run() *brokenPromise {
 	s.setUp()
 
+	s.runUntilRest()
+	s.checkEnd()
+	return s.violation
+}
+
+// runUntilRest plays the events until the end of the plan, which they may postpone.
+func (s *sim) runUntilRest() {
+	lastFaultyEvent := s.events
 	for s.violation == nil && s.hasEventUntil(s.plan.end) {
 		s.runNextEvent()
-		if s.events >= maxEvents {
-			s.violate(promisePace, "no rest after %d events", s.events)
-			return s.violation
+
+		if s.elapsed < s.faultsEnd {
+			lastFaultyEvent = s.events
+		}
+		if s.events > lastFaultyEvent+maxEvents {
+			s.violate(promiseNoLoop, "no rest after %d events without a fault", maxEvents)
+			s.queue = nil
 		}
 	}
 
-	if s.violation == nil {
-		s.elapsed = s.plan.end
-		s.checkEnd()
+	s.elapsed = max(s.elapsed, s.plan.end)
+}
+
+// runFor plays the events of a period, even if a promise is broken.
+func (s *sim) runFor(period time.Duration) {
+	end := s.elapsed + period
+	limit := s.events + maxEvents
+	for s.events < limit && s.hasEventUntil(end) {
+		s.runNextEvent()
 	}
-	return s.violation
+
+	s.elapsed = end
 }
 
 // setUp draws the plan, creates the components and schedules what users and administrators do.
 func (s *sim) setUp() {
 	s.plan = s.drawPlan()
-	s.faultsEnd = s.plan.faultPeriod
+	s.createServers()
+	s.startWorkload()
 	s.trace("", "", "%+v", s.plan)
 
-	s.server.sim = s
-	s.remoteAgents = []remoteAgentSettings{{}}
-	s.agents = []*fakeAgent{{sim: s, plan: &s.plan.agent}}
-	for i := range s.plan.replicas {
-		s.replicas = append(s.replicas, &fakeReplica{sim: s, number: i + 1})
+	if !s.plan.faultless {
+		s.faultsEnd = s.plan.faultPeriod
+		s.planAdministration()
 	}
-
-	s.startScenario()
-	s.planAdministration()
 	s.bootReplicas()
 }
 
+func (s *sim) createServers() {
+	s.server.sim = s
+	s.remoteAgents = []remoteAgentSettings{{}}
+	s.addAgent()
+}
+
+// bootReplicas starts the managers. To have several leaders is a fault, so all but one stop when the faults end.
 func (s *sim) bootReplicas() {
+	for len(s.replicas) < s.plan.replicas {
+		s.replicas = append(s.replicas, &fakeReplica{sim: s, number: len(s.replicas) + 1})
+	}
+
 	for _, replica := range s.replicas {
 		s.after(s.between(time.Millisecond, time.Second), replica.boot)
 	}
+	s.at(s.faultsEnd, func() {
+		for _, replica := range s.replicas {
+			replica.up = replica.up && replica.mayLead()
+		}
+	})
 }
 
 // decide makes the decision that is under test.
@@ -139,9 +167,7 @@ func (s *sim) decide(state outbox.State) outbox.Step {
 
 // extend postpones the end of the schedule, since each retry and each reply starts further work.
 func (s *sim) extend() {
-	if !s.quiet {
-		s.plan.end = max(s.plan.end, s.elapsed+restTime)
-	}
+	s.plan.end = max(s.plan.end, s.elapsed+restTime)
 }
 
 // faulty draws whether a fault with a probability in percent occurs now.

@@ -14,8 +14,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// startScenario draws which Delegations a schedule has.
-func (s *sim) startScenario() {
+// startWorkload draws which Delegations a schedule has.
+func (s *sim) startWorkload() {
 	percentile := s.IntN(100)
 
 	switch {
@@ -44,6 +44,7 @@ func (s *sim) startScenario() {
 
 // orphanTaskInContext deletes a job whose task keeps waiting for a reply, and later creates another job in the same context.
 func (s *sim) orphanTaskInContext() {
+	s.keepOneManager()
 	s.plan.questions = max(s.plan.questions, 1)
 	id := s.submit("a", func(d *v1alpha1.Delegation) {
 		d.Spec.ContextID = "c-shared"
@@ -59,6 +60,7 @@ func (s *sim) orphanTaskInContext() {
 
 // shareContext creates up to three jobs in one context. A user has named it, or it is the one that is generated for the first job.
 func (s *sim) shareContext() {
+	s.keepOneManager()
 	s.plan.replyPercent = pick(s, 0, 90)
 	generatedID := record.GenerateContextID("books", "m-a")
 	contextID := pick(s, "c-shared", "c-shared", generatedID)
@@ -115,6 +117,7 @@ func (s *sim) refine() {
 
 // shareMessageID creates two jobs with one messageId.
 func (s *sim) shareMessageID() {
+	s.plan.reusesMessageID = true
 	submit := func(name string) {
 		id := s.submit(name, func(d *v1alpha1.Delegation) {
 			d.Spec.MessageID = "m-same"
@@ -126,6 +129,12 @@ func (s *sim) shareMessageID() {
 	submit("a")
 	s.keepCachesFresh()
 	s.duringFaults(time.Microsecond, func() { submit("b") })
+}
+
+// keepOneManager is for a schedule in which jobs share a context. Only one manager that has all records can keep them in order.
+func (s *sim) keepOneManager() {
+	s.plan.replicas = 1
+	s.plan.restores = false
 }
 
 // keepCachesFresh is for a schedule in which Delegations with one messageId coexist. They wait only so long for a stale cache.
@@ -148,9 +157,11 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 	}
 	if isReply(d) {
 		d.Spec.ActiveDeadlineSeconds = nil // the API server refuses it there
+	} else if s.plan.restores && d.Spec.MessageID == "" {
+		d.Spec.MessageID = "m-" + name // otherwise a new UID makes it new work
 	}
 
-	facts := &groundTruth{createdAt: s.elapsed, inputVersion: 1, alwaysRefused: s.chance(5)}
+	facts := &groundTruth{inputVersion: 1, alwaysRefused: s.chance(5)}
 	if !isReply(d) && s.chance(20+s.plan.failurePercent/2) {
 		s.drawRetryPolicy(&d.Spec)
 	}
@@ -205,7 +216,7 @@ func (s *sim) drawMessage(d *v1alpha1.Delegation) {
 }
 
 func (s *sim) drawPolicies(spec *v1alpha1.DelegationSpec) {
-	spec.DeliveryDeadline.Duration = pick(s, 20*time.Second, 5*time.Minute, 30*time.Minute, 6*time.Hour, 6*time.Hour)
+	spec.DeliveryDeadline.Duration = pick(s, 20*time.Second, 5*time.Minute, 30*time.Minute, longestDeadline, longestDeadline)
 	spec.DeletionPolicy = pick(s, v1alpha1.DeletionCancel, v1alpha1.DeletionCancel, v1alpha1.DeletionOrphan)
 	spec.SafeToRepeat = pick(s, false, false, false, true)
 
