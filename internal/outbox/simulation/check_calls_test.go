@@ -122,8 +122,8 @@ func (s *sim) checkNewID(attempt *sendAttempt, d *v1alpha1.Delegation) {
 		base, earlier := record.SplitMessageID(id)
 		return base == baseID && earlier == earlierTasks-1
 	}
-	isForced := slices.ContainsFunc(s.consents, func(given consent) bool { return given.kind == consentForce && isPreviousID(given.messageID) })
-	if isForced || slices.ContainsFunc(s.facts[attempt.id].replacedIDs, isPreviousID) {
+	forcesPrevious := func(given consent) bool { return given.kind == consentForce && isPreviousID(given.messageID) }
+	if slices.ContainsFunc(s.consents, forcesPrevious) || slices.ContainsFunc(s.facts[attempt.id].replacedIDs, isPreviousID) {
 		return
 	}
 

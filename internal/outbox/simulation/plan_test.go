@@ -32,8 +32,6 @@ type schedulePlan struct {
 	faultless bool
 	// restores is true if the cluster may be restored or rebuilt. The agent then remembers, and every job has a messageId.
 	restores bool
-	// reusesMessageID is true if different messages may have the same messageId.
-	reusesMessageID bool
 	// scripted is true in a scenario, where users do nothing by themselves.
 	scripted bool
 	// freshCaches is true if the first list of a process is of the latest revision.

@@ -19,7 +19,6 @@ const maxRecreations = 4
 
 // reapply creates a job that users delete and apply again.
 func (s *sim) reapply() {
-	s.plan.reusesMessageID = true
 	id := s.submit("a", func(d *v1alpha1.Delegation) {
 		d.Spec.MessageID = "m-a"
 		d.Spec.ContextID = pick(s, "", "c-a")
@@ -49,7 +48,6 @@ func (s *sim) createSuccessor(predecessorID int, name string) {
 		return
 	}
 
-	s.extend()
 	id := s.submit(name, func(d *v1alpha1.Delegation) {
 		original := s.facts[0].manifest.DeepCopy()
 		d.Spec.MessageID = original.MessageID

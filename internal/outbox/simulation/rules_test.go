@@ -56,7 +56,7 @@ var removedRules = []struct {
 			Function:  "isWithdrawn",
 			Statement: "return false",
 		},
-		firstSeed:  368,
+		firstSeed:  90,
 		wantBroken: promiseStopped,
 	},
 	{
@@ -66,7 +66,7 @@ var removedRules = []struct {
 			Function:  "deletionDeadline",
 			Statement: "dec.DeletionSeen = time.Time{}",
 		},
-		firstSeed:  184,
+		firstSeed:  53,
 		wantBroken: promiseDeadline,
 	},
 	{
@@ -76,7 +76,7 @@ var removedRules = []struct {
 			Function:  "requireAbsentAtAgent",
 			Statement: "return nil",
 		},
-		firstSeed:  3059,
+		firstSeed:  1005,
 		wantBroken: promiseOneTask,
 	},
 	{
@@ -86,7 +86,7 @@ var removedRules = []struct {
 			Function:  "planEndAfterLookup",
 			Statement: "return dec.planNotSent(report, Wait{})",
 		},
-		scenario: "a rebuilt job that has expired finds its task",
+		scenario: "a rebuilt job that has missed its deliveryDeadline finds its task",
 	},
 	{
 		removal: defects.Defect{
@@ -113,7 +113,7 @@ var removedRules = []struct {
 			Function:  "journalFor",
 			Statement: "return nil",
 		},
-		firstSeed:  679,
+		firstSeed:  1187,
 		wantBroken: promiseForward,
 	},
 	{
@@ -132,7 +132,7 @@ var removedRules = []struct {
 			Function:  "checkSameMessage",
 			Statement: "return nil",
 		},
-		firstSeed:  81,
+		firstSeed:  959,
 		wantBroken: promiseOwnResult,
 	},
 	{
@@ -178,7 +178,7 @@ var removedRules = []struct {
 			Function:  "hasRetryableFailure",
 			Statement: "return draft.State == v1alpha1.TaskStateFailed",
 		},
-		firstSeed:  347,
+		firstSeed:  28,
 		wantBroken: promiseWorkOnce,
 	},
 	{
@@ -188,7 +188,7 @@ var removedRules = []struct {
 			Function:  "judgeFailure",
 			Statement: "if len(draft.Tools) > 0 && draft.Tools[0].InDoubt > 0 { draft.Tools, evidence.HasCalls = nil, false }",
 		},
-		firstSeed:  932,
+		firstSeed:  209,
 		wantBroken: promiseWorkOnce,
 	},
 	{
@@ -198,7 +198,7 @@ var removedRules = []struct {
 			Function:  "setRetryNeedsForce",
 			Statement: "return",
 		},
-		firstSeed:  8,
+		firstSeed:  3,
 		wantBroken: promiseTruth,
 	},
 	{
@@ -208,7 +208,7 @@ var removedRules = []struct {
 			Function:  "judgeFailure",
 			Statement: "evidence.ShowsAllCalls = true",
 		},
-		firstSeed:  347,
+		firstSeed:  1458,
 		wantBroken: promiseWorkOnce,
 	},
 	{
@@ -218,7 +218,7 @@ var removedRules = []struct {
 			Function:  "judgeFailure",
 			Statement: "dec.Agent.ReportsAllWork = true",
 		},
-		firstSeed:  1,
+		firstSeed:  122,
 		wantBroken: promiseWorkOnce,
 	},
 	{
@@ -228,7 +228,7 @@ var removedRules = []struct {
 			Function:  "applyDefaultVerdict",
 			Statement: "return",
 		},
-		firstSeed:  1,
+		firstSeed:  25,
 		wantBroken: promiseEvidence,
 	},
 	{
@@ -238,7 +238,7 @@ var removedRules = []struct {
 			Function:  "checkNamesAfter",
 			Statement: "return \"\"",
 		},
-		firstSeed:  37,
+		firstSeed:  2412,
 		wantBroken: promiseEvidence,
 	},
 	{
@@ -248,7 +248,7 @@ var removedRules = []struct {
 			Function:  "NeedsConfirmation",
 			Statement: "return false",
 		},
-		firstSeed:  4,
+		firstSeed:  55,
 		wantBroken: promiseEvidence,
 	},
 	{
@@ -258,7 +258,7 @@ var removedRules = []struct {
 			Function:  "hasSkippedQuestion",
 			Statement: "return false",
 		},
-		firstSeed:  4,
+		firstSeed:  361,
 		wantBroken: promiseEvidence,
 	},
 	{
@@ -268,7 +268,7 @@ var removedRules = []struct {
 			Function:  "numberQuestion",
 			Statement: "return v1alpha1.Question{Number: questionCount(dec.status) + 1, Time: *stampTime(result.At)}",
 		},
-		firstSeed:  2581,
+		firstSeed:  498,
 		wantBroken: promiseQuestion,
 	},
 	{
@@ -287,7 +287,7 @@ var removedRules = []struct {
 			Function:  "maySendAgainAutomatically",
 			Statement: "return false",
 		},
-		firstSeed:  1730,
+		firstSeed:  2540,
 		wantBroken: promiseTruth,
 	},
 	{
@@ -297,8 +297,17 @@ var removedRules = []struct {
 			Function:  "requireNoReceipt",
 			Statement: "return nil",
 		},
-		firstSeed:  8,
+		firstSeed:  84,
 		wantBroken: promiseOneTask,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a forced retry is compared with its receipt",
+			File:      "../send_receipt.go",
+			Function:  "requireSameWork",
+			Statement: "if dec.isForced() { return nil }",
+		},
+		scenario: "a forced retry doesn't take the canceled task of another message",
 	},
 	{
 		removal: defects.Defect{
@@ -307,7 +316,7 @@ var removedRules = []struct {
 			Function:  "requireUnsentSinceBackup",
 			Statement: "return nil",
 		},
-		firstSeed:  108,
+		firstSeed:  204,
 		wantBroken: promiseOneTask,
 	},
 	{
@@ -317,7 +326,7 @@ var removedRules = []struct {
 			Function:  "requireUsableID",
 			Statement: "return nil",
 		},
-		firstSeed:  597,
+		firstSeed:  411,
 		wantBroken: promiseWayOut,
 	},
 	{
@@ -345,7 +354,7 @@ var removedRules = []struct {
 			Function:  "needsFreeContext",
 			Statement: "return false",
 		},
-		firstSeed:  284,
+		firstSeed:  41,
 		wantBroken: promiseContext,
 	},
 	{

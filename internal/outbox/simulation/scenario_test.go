@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
@@ -31,9 +29,8 @@ type scenario struct {
 
 	// want has the phase and the reason of each Delegation.
 	want []string
-	// wantMessage is a part of the first Delegation's Ready condition.
-	wantMessage string
-	wantTasks   int
+	// wantTasks counts the tasks at all endpoints.
+	wantTasks int
 	// wantCalls has the lowest and the highest number of some calls.
 	wantCalls map[wire.Operation][2]int
 	// wantBroken is the first promise that is broken, in a scenario that is beyond the promises.
@@ -115,8 +112,6 @@ func (sc scenario) compare(s *sim) []string {
 	}
 	if !slices.Equal(outcomes, sc.want) {
 		differs("the Delegations are %v, want %v", outcomes, sc.want)
-	} else if message := readyMessage(s.server.list()[0]); !strings.Contains(message, sc.wantMessage) {
-		differs("the message is %q, want %q in it", message, sc.wantMessage)
 	}
 
 	tasks := 0
@@ -133,11 +128,4 @@ func (sc scenario) compare(s *sim) []string {
 		}
 	}
 	return differences
-}
-
-func readyMessage(d *v1alpha1.Delegation) string {
-	if ready := meta.FindStatusCondition(d.Status.Conditions, v1alpha1.ConditionReady); ready != nil {
-		return ready.Message
-	}
-	return ""
 }

@@ -25,7 +25,7 @@ var pacingScenarios = map[string]scenario{
 			s.apply("a")
 		},
 		after:     10 * time.Minute,
-		want:      []string{"Pending/AgentUnreachable"},
+		want:      []string{"Sending/AgentUnreachable"},
 		wantCalls: map[wire.Operation][2]int{wire.SendMessage: {24, 40}},
 	},
 	"replays have a backoff": {
@@ -35,7 +35,7 @@ var pacingScenarios = map[string]scenario{
 			s.apply("a")
 		},
 		after:     10 * time.Minute,
-		want:      []string{"Sending/Recovering"},
+		want:      []string{"Sending/AgentError"},
 		wantCalls: map[wire.Operation][2]int{wire.SendMessage: {24, 40}},
 	},
 	"failing lookups have a backoff": {
@@ -54,7 +54,7 @@ var pacingScenarios = map[string]scenario{
 			s.apply("a")
 		},
 		after:     31 * time.Second,
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 	},
 	"an Unknown message is seldom looked up": {
@@ -63,7 +63,7 @@ var pacingScenarios = map[string]scenario{
 			s.failSends(1, sendUnavailable)
 			s.apply("a")
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantCalls: map[wire.Operation][2]int{wire.ListTasks: {10, 25}},
 	},
 	"a cancellation reaches the agent at once": {

@@ -72,7 +72,7 @@ var recoveryScenarios = map[string]scenario{
 			s.crashWhileSending()
 			s.restartAfter(10 * time.Minute)
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 	},
 	"a promise doesn't cover an earlier attempt": {
@@ -84,7 +84,7 @@ var recoveryScenarios = map[string]scenario{
 			s.upgradeAgent()
 			s.restartAfter(time.Second)
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 	},
 	"a message isn't replayed with another input": {
@@ -94,7 +94,7 @@ var recoveryScenarios = map[string]scenario{
 			s.setInput(0, 2)
 			s.restartAfter(time.Second)
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 		wantCalls: map[wire.Operation][2]int{wire.SendMessage: {1, 1}},
 	},
@@ -104,7 +104,7 @@ var recoveryScenarios = map[string]scenario{
 			s.start("a")
 			s.requestResend()
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 2,
 	},
 	"safeToRepeat makes five more tasks": {
@@ -112,7 +112,7 @@ var recoveryScenarios = map[string]scenario{
 			s.failSends(10, sendConnectionReset)
 			s.start("a", safeToRepeat)
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1 + maxResends,
 	},
 	"spec.retry makes as many more tasks as its limit": {
@@ -158,12 +158,41 @@ var recoveryScenarios = map[string]scenario{
 		want:      []string{"Completed/Completed", "Completed/Completed"},
 		wantTasks: 1,
 	},
+	"a forced retry doesn't take the canceled task of another message": {
+		agent: func(agent *agentPlan) {
+			listsAllTasks(agent)
+			agent.dropsMetadata = true
+		},
+		play: func(s *sim) {
+			s.start("a", inSharedContext)
+			s.delete(0)
+			s.runFor(time.Minute)
+
+			s.start("b", inSharedContext, withMessageIDOfA, withInput)
+			s.forceRetry(1)
+		},
+		want:      []string{"Rejected/MessageIDInUse"},
+		wantTasks: 1,
+	},
 	"a rebuilt job that has expired finds its task": {
 		agent: listsSomeTasks,
 		play: func(s *sim) {
 			s.start("a", expiresInAMinute)
 			s.moveTask(v1alpha1.TaskStateCompleted)
 			s.duringOutage(s.rebuild)
+		},
+		want:      []string{"Completed/Completed"},
+		wantTasks: 1,
+	},
+	"a rebuilt job that has missed its deliveryDeadline finds its task": {
+		agent: listsSomeTasks,
+		play: func(s *sim) {
+			s.start("a")
+			s.moveTask(v1alpha1.TaskStateCompleted)
+
+			s.stopManagers()
+			s.rebuild()
+			s.restartAfter(time.Hour)
 		},
 		want:      []string{"Completed/Completed"},
 		wantTasks: 1,

@@ -51,14 +51,14 @@ var unpromisedScenarios = map[string]scenario{
 	},
 
 	// A user removes the journal.
-	"a message in doubt isn't resent without its journal": {
+	"a message in doubt isn't replayed without its journal": {
 		agent: deduplicates,
 		play: func(s *sim) {
 			s.crashWhileSending()
 			s.removeJournal()
 			s.restartAfter(time.Minute)
 		},
-		want:      []string{"Working/Working"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 	},
 	"an Unknown message stays Unknown without its journal": {
@@ -67,7 +67,7 @@ var unpromisedScenarios = map[string]scenario{
 			s.start("a")
 			s.removeJournal()
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 	},
 	"a job follows its task without its journal": {
@@ -98,7 +98,7 @@ var unpromisedScenarios = map[string]scenario{
 			s.moveAgent()
 			s.restartAfter(time.Second)
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 	},
 	"a job waits for the endpoint that has its task": {
@@ -169,9 +169,8 @@ var unpromisedScenarios = map[string]scenario{
 			s.start("a", expiresInAMinute)
 			s.duringOutage(s.rebuild)
 		},
-		want:        []string{"Undelivered/DeadlineExceeded"},
-		wantMessage: "earlier",
-		wantTasks:   1,
+		want:      []string{"Undelivered/EarlierDeliveryUnknown"},
+		wantTasks: 1,
 	},
 	"an etcd snapshot repeats a job that was unsent in it": {
 		play: func(s *sim) {
@@ -191,7 +190,7 @@ var unpromisedScenarios = map[string]scenario{
 			s.runFor(time.Minute)
 			s.duringOutage(func() { s.restoreObjects(backup, restoreOptions{marksObjects: true}) })
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 	},
 	"safeToRepeat doesn't resend a restored attempt": {
@@ -200,27 +199,11 @@ var unpromisedScenarios = map[string]scenario{
 			backup := s.takeBackup()
 			s.duringOutage(func() { s.restoreObjects(backup, restoreOptions{}) })
 		},
-		want:      []string{"Unknown/DeliveryUnknown"},
+		want:      []string{"Unknown/OutcomeUnknown"},
 		wantTasks: 1,
 	},
 
-	// The agent shows too little to tell two messages or two questions apart.
-	"a forced retry takes another message's canceled task at an agent that drops metadata": {
-		agent: func(agent *agentPlan) {
-			listsAllTasks(agent)
-			agent.dropsMetadata = true
-		},
-		play: func(s *sim) {
-			s.start("a", inSharedContext)
-			s.start("b", inSharedContext, withMessageIDOfA, withInput)
-			s.delete(0)
-			s.runFor(time.Minute)
-			s.forceRetry(1)
-		},
-		want:       []string{"Canceled/CanceledByAgent"},
-		wantTasks:  1,
-		wantBroken: promiseOwnResult,
-	},
+	// The agent shows too little to tell two questions apart.
 	"after an abandoned reply, a question with the same text gets the next one at an agent without a history": {
 		agent: func(agent *agentPlan) {
 			agent.showsHistory = false

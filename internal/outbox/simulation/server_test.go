@@ -248,6 +248,9 @@ func (srv *fakeServer) apply(write *writeRequest) (*v1alpha1.Delegation, error) 
 		return nil, err
 	}
 
+	if next.Status.Phase != old.Status.Phase {
+		srv.sim.extend() // the deadline of a job that has waited for this one may begin now
+	}
 	srv.sim.react(write.id, old, next)
 
 	if next.DeletionTimestamp != nil && len(next.Finalizers) == 0 {

@@ -134,7 +134,6 @@ func (s *sim) submitReply(jobName string, read questionAsRead) {
 		return
 	}
 
-	s.extend()
 	s.resumeSuspendedReplies()
 
 	suspended := s.chance(20)
@@ -174,7 +173,7 @@ func (s *sim) requestRetry(id int) {
 
 	blind := s.chance(30)
 	request := record.Read(read).NextRetryRequest()
-	request.Force = s.chance(40) && s.canTellMessagesApart()
+	request.Force = s.chance(40)
 	delay := s.apiLatency()
 	if blind {
 		delay = s.between(time.Millisecond, 5*time.Minute)
@@ -187,12 +186,6 @@ func (s *sim) requestRetry(id int) {
 			s.writeRetryRequest(id, request)
 		}
 	})
-}
-
-// canTellMessagesApart reports whether the operator can tell which message a task with a messageId was made of. After a forced retry,
-// only the agent's history shows that.
-func (s *sim) canTellMessagesApart() bool {
-	return s.plan.agent.remembers || !s.plan.reusesMessageID
 }
 
 func (s *sim) writeRetryRequest(id int, request v1alpha1.RetryRequest) {

@@ -53,7 +53,6 @@ func (s *sim) orphanTaskInContext() {
 
 	s.after(s.between(10*time.Second, time.Minute), s.deleteAction(id))
 	s.after(s.between(time.Minute, 10*time.Minute), func() {
-		s.extend()
 		s.submit("c", func(d *v1alpha1.Delegation) { d.Spec.ContextID = "c-shared" })
 	})
 }
@@ -66,7 +65,6 @@ func (s *sim) shareContext() {
 	contextID := pick(s, "c-shared", "c-shared", generatedID)
 	laterJobs := pick(s, []string{"c"}, []string{"c", "d"})
 
-	s.extend()
 	s.submit("a", func(d *v1alpha1.Delegation) {
 		if contextID == generatedID {
 			d.Spec.MessageID = "m-a"
@@ -77,7 +75,6 @@ func (s *sim) shareContext() {
 
 	for _, name := range laterJobs {
 		s.duringFaults(time.Millisecond, func() {
-			s.extend()
 			s.submit(name, func(d *v1alpha1.Delegation) { d.Spec.ContextID = contextID })
 		})
 	}
@@ -117,7 +114,6 @@ func (s *sim) refine() {
 
 // shareMessageID creates two jobs with one messageId.
 func (s *sim) shareMessageID() {
-	s.plan.reusesMessageID = true
 	submit := func(name string) {
 		id := s.submit(name, func(d *v1alpha1.Delegation) {
 			d.Spec.MessageID = "m-same"
@@ -175,6 +171,7 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 	s.facts = append(s.facts, facts)
 
 	id := s.server.create(d)
+	s.extend()
 	s.trace("user", name, "creates %s", formatSpec(&d.Spec))
 
 	s.planEdit(id)

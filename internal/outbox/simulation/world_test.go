@@ -223,11 +223,6 @@ func (s *sim) remoteAgent() remoteAgentSettings {
 	return s.remoteAgents[len(s.remoteAgents)-1]
 }
 
-// currentAgent returns the agent that the RemoteAgent points to now.
-func (s *sim) currentAgent() *fakeAgent {
-	return s.agents[s.remoteAgent().endpoint]
-}
-
 // editRemoteAgent changes the RemoteAgent. Each replica sees the change after its own lag.
 func (s *sim) editRemoteAgent(edit func(*remoteAgentSettings)) {
 	edited := s.remoteAgent()
