@@ -47,13 +47,12 @@ type sendAttempt struct {
 	done func(*outbox.CallResult)
 }
 
+// attemptState is zero while nothing is in the journal.
 type attemptState int
 
 const (
-	// attemptQueued: nothing is in the journal.
-	attemptQueued attemptState = iota
 	// attemptConfirmed: the journal has it, and the process may send.
-	attemptConfirmed
+	attemptConfirmed attemptState = iota + 1
 	// attemptInTransit: bytes are on the wire.
 	attemptInTransit
 	// attemptOver: the agent has acted on it, or it will never be sent.
