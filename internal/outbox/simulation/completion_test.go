@@ -80,7 +80,8 @@ func (s *sim) checkCompletion(old, next *v1alpha1.Delegation) {
 	}
 
 	isInherited := record.Read(next).Predecessor().Phase == v1alpha1.PhaseCompleted
-	if isReply(next) || isResolvedAsDone(next) || hasJournaledDone(next) || isInherited {
+	isMarkedDone := isResolvedAsDone(next) || hasJournaledDone(next)
+	if isReply(next) || isMarkedDone || isInherited {
 		return
 	}
 
