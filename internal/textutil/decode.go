@@ -20,5 +20,8 @@ func Decode(content []byte) []byte {
 // ReadFile returns the content of a text file, decoded by [Decode].
 func ReadFile(name string) ([]byte, error) {
 	content, err := os.ReadFile(name)
-	return Decode(content), err
+	if err != nil {
+		return nil, err
+	}
+	return Decode(content), nil
 }
