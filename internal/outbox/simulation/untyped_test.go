@@ -38,7 +38,9 @@ func (s *sim) checkEndAfterRejection(old, next *v1alpha1.Delegation) {
 	}
 
 	reason := next.Status.Reason()
-	hasOtherCause := next.Status.State == v1alpha1.TaskStateCompleted || reason == v1alpha1.ReasonTaskNotFound
+	task := s.taskOf(next) // status.state lags if the outcome comes from the journal
+	hasCompleted := task != nil && task.current().state == v1alpha1.TaskStateCompleted
+	hasOtherCause := hasCompleted || reason == v1alpha1.ReasonTaskNotFound
 	endsOtherwise := next.Status.Phase.Finished() && reason != v1alpha1.ReasonApprovalRejected
 	if endsOtherwise && !hasOtherCause && next.Spec.Resolution == nil {
 		s.violate(promiseWithheld, "%s was rejected, and ends as %s", next.Name, formatStatus(next))
