@@ -22,7 +22,8 @@ func textOfBlocks(value gjson.Result) (gjson.Result, bool) {
 	var texts []string
 	for _, block := range value.ForEach {
 		members, _ := findMembers(block, "type", "text")
-		blockType, text := members[0].Str, members[1]
+		blockType := members[0].Str
+		text := members[1]
 		if blockType == "" {
 			return gjson.Result{}, false
 		}

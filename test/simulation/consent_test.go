@@ -123,7 +123,8 @@ type consent struct {
 func (h *history) listConsents(messageID string, before time.Time) (consents []consent) {
 	for _, j := range h.listJobsWithID(messageID) {
 		for i, v := range j.versions[1:] {
-			old, spec := j.versions[i].delegation, &v.delegation.Spec
+			old := j.versions[i].delegation
+			spec := &v.delegation.Spec
 			isRetry := spec.RetryRequest != nil && !equality.Semantic.DeepEqual(spec.RetryRequest, old.Spec.RetryRequest)
 			isResolved := spec.Resolution != nil && !equality.Semantic.DeepEqual(spec.Resolution, old.Spec.Resolution)
 			isResend := isResolved && spec.Resolution.Action == v1alpha1.ResolutionResend
