@@ -35,6 +35,21 @@ func (r Response) lacksConsent(call toolCall) bool {
 	return false
 }
 
+// endsWithNoToCall reports whether the last reply was a plain no that a call was waiting for, and no call has begun
+// since. That no may have stopped the work. A no to "Anything else?" finds no call open.
+func (r Response) endsWithNoToCall() bool {
+	last := r.lastTurn()
+	if last == 0 || !r.Task.UserMessages[last-1].SaysNo {
+		return false
+	}
+
+	calls := r.work()
+	beganAfter := func(call toolCall) bool { return call.firstTurn == last }
+	wasOpen := func(call toolCall) bool { return call.stage == started || call.turn == last }
+
+	return !slices.ContainsFunc(calls, beganAfter) && slices.ContainsFunc(calls, wasOpen)
+}
+
 // hasRecordedConsent reports whether the status vouches for a user message. Only the status can tell that a text was a
 // credential.
 func (r Response) hasRecordedConsent(index int) bool {

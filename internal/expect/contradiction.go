@@ -24,6 +24,9 @@ func FindContradiction(listed []v1alpha1.ToolStatus, response Response) string {
 	if response.hasCallIn(awaitingApproval) {
 		return "a call that needed an approval has no result"
 	}
+	if response.endsWithNoToCall() {
+		return "its last call has asked a question, and the reply was no"
+	}
 
 	for _, tool := range countCalls(lastRound(response.work())) {
 		if tool.Failed == 0 || tool.Succeeded > 0 {

@@ -14,6 +14,8 @@ import (
 func TestFindContradiction(t *testing.T) {
 	const (
 		paymentFailed = "its last call of pay has failed or was declined"
+		refusedCall   = "its last call has asked a question, and the reply was no"
+		formSaysNo    = `{"messageId":"m-2","role":"user","parts":[{"data":{"id":"1","response":{"result":"no"}}}]}`
 		asksApproval  = `{"role":"agent","parts":[{"metadata":{"adk_type":"function_call"},"data":` +
 			`{"id":"9","name":"adk_request_confirmation","args":{"originalFunctionCall":{"id":"1","name":"pay"}}}}]}`
 	)
@@ -38,6 +40,27 @@ func TestFindContradiction(t *testing.T) {
 		"so is a status that says no": {
 			task: history(jobMessage, call("1", "pay", `{"status":"Declined"}`)),
 			want: paymentFailed,
+		},
+		"so is a status that says it in a sentence": {
+			task: history(jobMessage, call("1", "pay", `{"status":"The request is rejected."}`)),
+			want: paymentFailed,
+		},
+		"a status that only counts failures is none": {
+			task: history(jobMessage, call("1", "test", `{"status":"3 passed, 0 failed"}`)),
+		},
+		"a no that a tool has waited for is one": {
+			task: history(jobMessage, startsCall("1", "pay"), userReplies("No."), reportsCall("1", "pay", success)),
+			want: refusedCall,
+		},
+		"so is a no in place of a long-running call's result": {
+			task: history(jobMessage, startsCall("1", "ask_manager"), formSaysNo),
+			want: refusedCall,
+		},
+		"a no after which the model calls a tool is none": {
+			task: history(jobMessage, startsCall("1", "ask_gift_wrap"), formSaysNo, call("2", "pay", success)),
+		},
+		"a no that no call has waited for is none": {
+			task: history(jobMessage, call("1", "pay", success), userReplies("no")),
 		},
 		"a status that says no before the last round is none": {
 			task: history(jobMessage, call("1", "look", `{"status":"failed"}`), call("2", "pay", success)),

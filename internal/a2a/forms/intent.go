@@ -23,11 +23,13 @@ var (
 	rejectWord = regexp.MustCompile(`(?i)^"?reject(ed)?\s*(\pP|$)`)
 	// plainYes matches a yes without a condition. A word that it lacks errs on the safe side.
 	plainYes = regexp.MustCompile(`(?i)^"?(approved?|yes|y|ok|okay|true)[.!]*"?$`)
+	// plainNo is its opposite.
+	plainNo = regexp.MustCompile(`(?i)^"?(no|n|cancel|decline|deny)[.!]*"?$`)
 
-	// These match a member such as "action": "reject". "cancel" is left out, because that may be the work itself.
+	// These match a member such as "action": "reject". They include the three actions of MCP's elicitation.
 	decisionName   = regexp.MustCompile(`(?i)^(action|decision|status)$`)
-	approvingValue = regexp.MustCompile(`(?i)^approved?$`)
-	rejectingValue = regexp.MustCompile(`(?i)^(reject(ed)?|declined?|deny|denied)$`)
+	approvingValue = regexp.MustCompile(`(?i)^(approved?|accept(ed)?)$`)
+	rejectingValue = regexp.MustCompile(`(?i)^(reject(ed)?|declined?|deny|denied|cancel)$`)
 )
 
 // answerPaths lead to the answer in the data of each form.
@@ -70,6 +72,12 @@ func Consents(texts []string, data [][]byte) bool {
 
 	isNoYes := func(answer gjson.Result) bool { return !plainYes.MatchString(strings.TrimSpace(answer.String())) }
 	return !slices.ContainsFunc(answers, isNoYes)
+}
+
+// SaysNo reports whether a message in a task's history is a plain no, as a text or as a form's answer.
+func SaysNo(texts []string, data [][]byte) bool {
+	isNo := func(answer gjson.Result) bool { return plainNo.MatchString(strings.TrimSpace(answer.Str)) }
+	return plainNo.MatchString(joinLines(texts)) || slices.ContainsFunc(findAnswers(data), isNo)
 }
 
 // RejectsInWords reports whether a reply's text begins with the word reject, as opposed to the JSON value "reject".

@@ -53,7 +53,8 @@ func TestAnObjectWithADecision(t *testing.T) {
 	}{
 		`{"resume":{"action":"reject"}}`:                      {wantRejection: true},
 		`{"resume":{"action":"approve","subject":"Hello"}}`:   {wantConsent: true},
-		`{"resume":{"action":"cancel"}}`:                      {},
+		`{"resume":{"action":"cancel"}}`:                      {wantRejection: true},
+		`{"resume":{"action":"accept"}}`:                      {wantConsent: true},
 		`{"resume":{"city":"reject"}}`:                        {},
 		`{"response":{"status":"Denied"}}`:                    {wantRejection: true},
 		`{"response":{"result":"{\"status\":\"rejected\"}"}}`: {wantRejection: true},
