@@ -17,13 +17,14 @@ func NeedsConfirmation(result wire.Result) bool {
 }
 
 // ConfirmedTask returns what to believe about a task that seems to have completed. If the poll has failed, polled is
-// nil, and the task counts as working, so that the job's regular polls find out.
+// nil, and the task counts as submitted, so that the job's regular polls find out. That state is no news about a task
+// that has begun, whereas "working" would make a question that the task still shows look like a new one.
 func ConfirmedTask(task, polled *wire.Task) *wire.Task {
 	if polled == nil {
 		return &wire.Task{
 			ID:                task.ID,
 			ContextID:         task.ContextID,
-			State:             v1alpha1.TaskStateWorking,
+			State:             v1alpha1.TaskStateSubmitted,
 			History:           task.History,
 			OtherTasksHistory: task.OtherTasksHistory,
 			UserMessages:      task.UserMessages,

@@ -38,10 +38,10 @@ func TestTheResponseForAStoppedRun(t *testing.T) {
 		assert.Same(t, "artifacts", len(task.Artifacts), 0)
 	})
 
-	t.Run("counts as working if the poll fails", func(t *testing.T) {
+	t.Run("counts as submitted if the poll fails", func(t *testing.T) {
 		task := ConfirmedTask(response, nil)
 
-		assert.Same(t, "state", task.State, v1alpha1.TaskStateWorking)
+		assert.Same(t, "state", task.State, v1alpha1.TaskStateSubmitted)
 		assert.Same(t, "id", task.ID, response.ID)
 	})
 
