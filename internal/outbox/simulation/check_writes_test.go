@@ -91,10 +91,14 @@ func (s *sim) checkJournaledEnd(old *v1alpha1.Delegation, update outbox.Update) 
 	s.checkEvidence(old, ended)
 }
 
-// checkReceiptIsHonored is P16: a job isn't Undelivered if the job that has left its receipt has delivered the message.
+// checkReceiptIsHonored is P16: a job isn't Undelivered if the job that has left its receipt has delivered the message. A forced retry
+// is a delivery of its own.
 func (s *sim) checkReceiptIsHonored(ended *v1alpha1.Delegation) {
 	predecessor := s.server.receiptFor(ended).job
-	if ended.Status.Phase == v1alpha1.PhaseUndelivered && predecessor.acceptance(ended.Status.Delivery.MessageID) != nil {
+	messageID := ended.Status.Delivery.MessageID
+	isDelivered := predecessor.acceptance(messageID) != nil && s.timesForced(messageID) == 0
+
+	if ended.Status.Phase == v1alpha1.PhaseUndelivered && isDelivered {
 		s.violate(promiseFound, "%s is Undelivered, and the agent has accepted its message from a deleted job", ended.Name)
 	}
 }

@@ -32,6 +32,8 @@ type schedulePlan struct {
 	faultless bool
 	// restores is true if the cluster may be restored or rebuilt. The agent then remembers, and every job has a messageId.
 	restores bool
+	// sharesContext is true if several jobs are sent into one context.
+	sharesContext bool
 	// scripted is true in a scenario, where users do nothing by themselves.
 	scripted bool
 	// freshCaches is true if the first list of a process is of the latest revision.

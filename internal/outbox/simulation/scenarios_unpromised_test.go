@@ -50,6 +50,20 @@ var unpromisedScenarios = map[string]scenario{
 		wantBroken: promiseTruth,
 	},
 
+	// A user gives up a message that is still on its way.
+	"an abandoned message that arrives late joins the next job's task in its context": {
+		play: func(s *sim) {
+			s.failSends(1, sendUnavailable)
+			s.start("a", inSharedContext)
+			s.writeResolution(0, record.Read(s.server.current(0)).NextResolution(v1alpha1.ResolutionAbandon))
+			s.start("b", inSharedContext)
+			s.agents[0].accept(s.facts[0].attempts[0].message, 0)
+		},
+		want:       []string{"Failed/Abandoned", "Working/Working"},
+		wantTasks:  2,
+		wantBroken: promiseContext,
+	},
+
 	// A user removes the journal.
 	"a message in doubt isn't replayed without its journal": {
 		agent: deduplicates,

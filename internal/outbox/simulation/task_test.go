@@ -268,7 +268,7 @@ func (t *fakeTask) isListedYet() bool {
 
 // matches reports whether the task passes the filters of ListTasks.
 func (t *fakeTask) matches(query wire.Query) bool {
-	isInContext := query.ContextID == "" || t.contextID == query.ContextID
+	isInContext := query.ContextID == "" || t.contextID == query.ContextID || slices.Contains(query.OtherContextIDs, t.contextID)
 	isRecent := query.After.IsZero() || !startOfTime.Add(t.current().at).Before(query.After)
 	return !t.gone && isInContext && isRecent
 }

@@ -290,6 +290,11 @@ func (s *sim) resolve(id int) {
 		return
 	}
 
+	// The next job takes over the context at once, so a late message would join its task there.
+	if action.Ends() && s.plan.sharesContext && facts.mayArrive(messageID) {
+		return
+	}
+
 	resolution := record.Read(d).NextResolution(action)
 	if resolution.Action == v1alpha1.ResolutionAdopt {
 		resolution.TaskID = s.drawTaskToAdopt(facts, messageID)

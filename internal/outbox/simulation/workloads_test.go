@@ -59,6 +59,7 @@ func (s *sim) orphanTaskInContext() {
 
 // shareContext creates up to three jobs in one context. A user has named it, or it is the one that is generated for the first job.
 func (s *sim) shareContext() {
+	s.plan.sharesContext = true
 	s.keepOneManager()
 	s.plan.replyPercent = pick(s, 0, 90)
 	generatedID := record.GenerateContextID("books", "m-a")
@@ -158,6 +159,9 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 	}
 
 	facts := &groundTruth{inputVersion: 1, alwaysRefused: s.chance(5)}
+	if s.plan.faultless && len(s.facts) > 0 {
+		facts.alwaysRefused = s.facts[0].alwaysRefused // an agent that changes its mind about a message is a fault
+	}
 	if !isReply(d) && s.chance(20+s.plan.failurePercent/2) {
 		s.drawRetryPolicy(&d.Spec)
 	}
