@@ -45,6 +45,10 @@ func TestFindContradiction(t *testing.T) {
 			task: history(jobMessage, call("1", "pay", `{"status":"The request is rejected."}`)),
 			want: paymentFailed,
 		},
+		"so is a text that calls itself an error": {
+			task: history(jobMessage, call("1", "pay", `"Error: no such account"`)),
+			want: paymentFailed,
+		},
 		"a status that only counts failures is none": {
 			task: history(jobMessage, call("1", "test", `{"status":"3 passed, 0 failed"}`)),
 		},
@@ -54,6 +58,12 @@ func TestFindContradiction(t *testing.T) {
 		},
 		"so is a no in place of a long-running call's result": {
 			task: history(jobMessage, startsCall("1", "ask_manager"), formSaysNo),
+			want: refusedCall,
+		},
+		"so is feedback in place of LangGraph's acceptance": {
+			task: history(jobMessage, startsCall("1", "pay"),
+				`{"messageId":"m-2","role":"user","parts":[{"data":{"resume":{"type":"response","args":"Too much"}}}]}`,
+				reportsCall("1", "pay", `"Too much"`)),
 			want: refusedCall,
 		},
 		"a no after which the model calls a tool is none": {

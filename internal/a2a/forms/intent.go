@@ -22,7 +22,7 @@ var (
 	// rejectWord matches "reject", "Rejected." and "reject, too much", but not the order "reject the late claims".
 	rejectWord = regexp.MustCompile(`(?i)^"?reject(ed)?\s*(\pP|$)`)
 	// plainYes matches a yes without a condition. A word that it lacks errs on the safe side.
-	plainYes = regexp.MustCompile(`(?i)^"?(approved?|yes|y|ok|okay|true)[.!]*"?$`)
+	plainYes = regexp.MustCompile(`(?i)^"?(approved?|accept|yes|y|ok|okay|true)[.!]*"?$`)
 	// plainNo is its opposite.
 	plainNo = regexp.MustCompile(`(?i)^"?(no|n|cancel|decline|deny)[.!]*"?$`)
 
@@ -41,8 +41,12 @@ var answerPaths = []string{
 	"interruptResponse.response", // Strands
 }
 
-// perCallDecisions are the types of answer in the per_call mode of LangGraph's middleware. Other data has a type too.
-var perCallDecisions = []string{"approve", "reject", "edit", "respond"}
+// perCallDecisions are the types of answer in the per_call mode of LangGraph's middleware, and in its HumanResponse.
+// Other data has a type too.
+var perCallDecisions = []string{"approve", "reject", "edit", "respond", "accept", "response", "ignore"}
+
+// skippingDecisions are the types of HumanResponse after which the tool returns without running.
+var skippingDecisions = []string{"response", "ignore"}
 
 // IsRejection reports whether a reply rejects: with the word reject, or with a form's answer of false or "reject".
 func IsRejection(reply v1alpha1.MessageTemplate) bool {
@@ -74,9 +78,12 @@ func Consents(texts []string, data [][]byte) bool {
 	return !slices.ContainsFunc(answers, isNoYes)
 }
 
-// SaysNo reports whether a message in a task's history is a plain no, as a text or as a form's answer.
+// SaysNo reports whether a message in a task's history is a plain no, as a text or as a form's answer, or has a call
+// skipped.
 func SaysNo(texts []string, data [][]byte) bool {
-	isNo := func(answer gjson.Result) bool { return plainNo.MatchString(strings.TrimSpace(answer.Str)) }
+	isNo := func(answer gjson.Result) bool {
+		return plainNo.MatchString(strings.TrimSpace(answer.Str)) || slices.Contains(skippingDecisions, answer.Str)
+	}
 	return plainNo.MatchString(joinLines(texts)) || slices.ContainsFunc(findAnswers(data), isNo)
 }
 
