@@ -184,7 +184,7 @@ func (dec jobDecision) explainVerdict(draft *statusDraft) *record.Report {
 		state := strings.TrimSuffix(explainState(draft).Message, ".")
 		return dec.explain(text.FailedAfterWork, "work", verdict.Message, "state", state)
 	case v1alpha1.VerdictApprovalRejected:
-		return dec.explain(text.ApprovalRejected, "reply", draft.describeRejectingReply())
+		return dec.explainRejectedJob(draft)
 	case v1alpha1.VerdictExpectationNotMet:
 		if dec.spec.Expect == nil {
 			return dec.explainContradiction(draft)
@@ -198,4 +198,14 @@ func (dec jobDecision) explainVerdict(draft *statusDraft) *record.Report {
 	default:
 		return nil
 	}
+}
+
+// explainRejectedJob builds the report for a job that has ended after a rejection. A graph's plain node may have taken
+// that rejection as a yes, and no call would show it.
+func (dec jobDecision) explainRejectedJob(draft *statusDraft) *record.Report {
+	template := text.ApprovalRejected
+	if draft.State == v1alpha1.TaskStateCompleted && !dec.Agent.ReportsAllWork {
+		template = text.RejectionLeftToAgent
+	}
+	return dec.explain(template, "reply", draft.describeRejectingReply())
 }

@@ -25,6 +25,16 @@ func TestATaskThatCompletesWithoutAnExpectation(t *testing.T) {
 			wantReason: v1alpha1.ReasonApprovalRejected,
 			check:      hasSummary("rejected by reply no; pay may have run"),
 		},
+		"after a rejection doesn't deny work that the agent needn't report": {
+			given: func(w *world) {
+				w.Agent.ReportsAllWork = false
+				w.Reject()
+				w.PollEnd(v1alpha1.TaskStateCompleted, wholeHistory())
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonApprovalRejected,
+			wantMessage: []string{"read its result to see what it did"},
+		},
 		"after a rejection and a later approval needs a user": {
 			given: func(w *world) {
 				w.Reject()
