@@ -76,7 +76,10 @@ func (r *fakeReplica) planPoll(scope *reconcileScope, result *outbox.CallResult)
 		if seen != poll.lastSeen {
 			poll.interval = pollInterval
 		}
-		poll.dormant = seen == poll.lastSeen && s.isSettled(scope.endpoint, result)
+
+		// The grace period of an overdue task ends at a poll.
+		isOverdue := scope.delegation.Status.Delivery.Cancellation != "" && !scope.delegation.Spec.Cancel
+		poll.dormant = seen == poll.lastSeen && !isOverdue && s.isSettled(scope.endpoint, result)
 		poll.lastSeen = seen
 	}
 	delay := s.jitter(max(poll.interval, pollInterval))
