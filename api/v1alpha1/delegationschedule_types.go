@@ -89,6 +89,7 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:default=false
 	Suspend bool `json:"suspend,omitempty"`
 	// startingDeadlineSeconds is how long after its scheduled time a run may still start. By default there is no limit.
+	// It becomes the notAfter of each scheduled run, so it also limits the run's wait for its agent, and its retries.
 	// If several runs are late, only the latest starts. No run starts for a time before the schedule was created.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
