@@ -46,7 +46,7 @@ spec:
         severity: warning
       annotations:
         summary: A message from {{ $labels.namespace }} to agent {{ $labels.agent_namespace }}/{{ $labels.agent }} was not delivered in {{ $value | humanizeDuration }}
-        description: The operator keeps trying. The Delegation isn't waiting for a user or for another Delegation.
+        description: The operator keeps trying. The Delegation isn't waiting for a user, for its start time or for another Delegation.
         runbook_url: https://github.com/delegation-dev/delegation-operator/blob/main/docs/troubleshooting.md#alert-deliverystuck
     - alert: DeliveryDeadlineNear
       expr: min by (namespace, agent_namespace, agent) (a2a_delegation_next_deadline_timestamp_seconds) - time() < 3600

@@ -161,11 +161,15 @@ func (r *Reconciler) enqueueIfReady(d *v1alpha1.Delegation) {
 		if !mayHaveTask {
 			r.Budgets.Admission.Enqueue(admission.JobOf(d))
 		}
-	case "", v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForResumption:
-		if !d.Status.Phase.Finished() && record.Read(d).Delivery == record.Fresh {
+	case "", v1alpha1.WaitsForCallSlot, v1alpha1.WaitsForAgent, v1alpha1.WaitsForResumption, v1alpha1.WaitsForStart:
+		if !d.Status.Phase.Finished() && r.isDueForFirstAttempt(record.Read(d)) {
 			r.Budgets.Admission.Enqueue(admission.JobOf(d))
 		}
 	}
+}
+
+func (r *Reconciler) isDueForFirstAttempt(job *record.Record) bool {
+	return job.Delivery == record.Fresh && job.UpcomingStart(r.Clock.Now()).IsZero()
 }
 
 // trackAgents returns an event handler that closes the breakers of a RemoteAgent that is deleted, or whose spec has

@@ -19,7 +19,22 @@ import (
 // mayRepeatWorkSinceBackup reports whether the old cluster may have sent an unsent job, and the agent wouldn't
 // recognize its message. A reply is safe, because it is only sent while its question is open.
 func (dec *decision) mayRepeatWorkSinceBackup() bool {
-	return dec.isUnsentJob() && dec.wasPendingInBackup() && !dec.wouldAgentRecognizeMessage()
+	mayBeSent := dec.isUnsentJob() && dec.wasPendingInBackup() && !dec.wasHeldAtRestore()
+	return mayBeSent && !dec.wouldAgentRecognizeMessage()
+}
+
+// wasHeldAtRestore reports whether an unsent job was restored before its spec.notBefore, which has then kept the old
+// cluster from sending it. Only the spec of the backup shows that, so the status keeps the answer for after an edit.
+func (dec *decision) wasHeldAtRestore() bool {
+	if !dec.isUnsentJob() || !dec.wasPendingInBackup() {
+		return false
+	}
+
+	d := dec.Delegation
+	if d.Generation > 1 {
+		return dec.status.Delivery.Internal.HeldAtRestore == d.UID
+	}
+	return d.CreationTimestamp.Before(dec.spec.NotBefore)
 }
 
 // wasPendingInBackup reports whether the latest message is older than a restore.

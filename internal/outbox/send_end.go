@@ -40,13 +40,14 @@ func (dec *decision) endIfPastDeliveryDeadline() Step {
 	return dec.planEndAfterLookup(dec.explainUndelivered(report))
 }
 
-// endIfPastNotAfter makes a message Undelivered once spec.notAfter has passed, so that an old manifest starts no work.
+// endIfPastNotAfter makes an unsent message Undelivered once spec.notAfter has passed, so that no work starts outside
+// its window or from an old manifest.
 func (dec *decision) endIfPastNotAfter() Step {
-	if !dec.hasPassed(dec.notAfter()) {
+	if !dec.hasPassed(dec.record.NotAfter()) {
 		return nil
 	}
 
-	report := dec.explainUndelivered(dec.explain(text.Expired))
+	report := dec.explainUndelivered(dec.explain(text.Expired, "notAfter", dec.notAfterName()))
 	if dec.record.Delivery == record.Fresh && dec.mayHaveArrivedUnrecorded() {
 		// A cluster that no longer exists has probably sent this manifest, so wait until a lookup can tell.
 		return cmp.Or(

@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"strings"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
@@ -76,10 +77,13 @@ func (dec jobDecision) hasRetryableFailure(draft *statusDraft) bool {
 }
 
 // describeRetryObstacle completes the sentence "spec.retry doesn't apply …". It returns "" if the job has no retries,
-// or if only their limit or a deadline has ended them.
+// or if only their limit or activeDeadlineSeconds has ended them.
 func (dec jobDecision) describeRetryObstacle(draft *statusDraft, reason v1alpha1.Reason) string {
-	if dec.spec.Retry == nil || draft.Phase != v1alpha1.PhaseFailed || dec.hasRetryableFailure(draft) {
+	if dec.spec.Retry == nil || draft.Phase != v1alpha1.PhaseFailed {
 		return ""
+	}
+	if dec.hasRetryableFailure(draft) {
+		return dec.describeLateRetry(dec.retryTimeAfterBackoff().Time)
 	}
 
 	isLost := reason == v1alpha1.ReasonTaskNotFound
@@ -91,7 +95,7 @@ func (dec jobDecision) describeRetryObstacle(draft *statusDraft, reason v1alpha1
 	case dec.spec.SafeToRepeat && dec.record.HasMissedTaskStart():
 		return "to a task from before a restore or a rebuild"
 	case dec.spec.SafeToRepeat:
-		return ""
+		return dec.describeLateRetry(dec.Now) // the retry of a lost task has no backoff
 	case isLost:
 		return "to a lost task, unless the job is safeToRepeat"
 	case len(draft.Tools) > 0 || dec.Agent.ReportsAllWork:
@@ -99,4 +103,13 @@ func (dec jobDecision) describeRetryObstacle(draft *statusDraft, reason v1alpha1
 	default:
 		return "unless the job is safeToRepeat, because the agent doesn't declare contract.reportsAllWork"
 	}
+}
+
+// describeLateRetry is describeRetryObstacle for a failure that spec.retry covers, and whose retry would begin at the
+// given time.
+func (dec jobDecision) describeLateRetry(due time.Time) string {
+	if !dec.hasRetriesLeft() || !dec.isTooLateToRetry(due) {
+		return ""
+	}
+	return "to a retry that would begin after " + dec.notAfterName()
 }

@@ -329,8 +329,13 @@ func (r *Record) DeliveryDeadline() time.Time {
 }
 
 // DeliveryStart returns the time at which delivery of the latest message began: at the creation, at the start of the
-// latest retry, or at the end of a wait that paused the deadline.
+// latest retry, at spec.notBefore, or at the end of a wait that paused the deadline.
 func (r *Record) DeliveryStart() time.Time {
+	// The status shows no pause if no manager was running before the start time.
+	return r.postponeToStart(r.recordedDeliveryStart())
+}
+
+func (r *Record) recordedDeliveryStart() time.Time {
 	if r.Status.Delivery.Internal.DeadlinePaused && !r.IsUnsent() {
 		// The attempt has ended the wait, but the status doesn't reflect it yet.
 		return r.Attempt.Started

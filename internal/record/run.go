@@ -24,7 +24,8 @@ func ParseRunName(schedule, name string) (at time.Time, scheduled bool) {
 	return at, err == nil && name == RunName(schedule, at)
 }
 
-func isScheduledRun(d *v1alpha1.Delegation) bool {
+// IsScheduledRun reports whether a schedule has created a Delegation for one of its times, unlike a manual run.
+func IsScheduledRun(d *v1alpha1.Delegation) bool {
 	schedule := d.Labels[v1alpha1.ScheduleLabel]
 	if schedule == "" {
 		return false

@@ -240,6 +240,7 @@ var templateFuncs = template.FuncMap{
 	"hasRejection":    func(d *v1alpha1.Delegation) bool { return record.HasRejection(&d.Status) },
 	"hasStartedTask":  state.HasStartedTask,
 	"icon":            stateIcon,
+	"waitsForStart":   state.IsWaitingForStart,
 	"isFinished":      record.IsFinished,
 	"latest":          describeLatest,
 	"literal":         func(text string) template.HTML { return renderLiteral(text, nil) },

@@ -18,6 +18,7 @@ const (
 	failed
 	suspended
 	inProgress
+	waitingForStart
 	completed
 	declined
 	canceled
@@ -34,13 +35,14 @@ type group struct {
 // because a question stops waiting as soon as its reply exists.
 func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation) bool) []group {
 	groups := []group{
-		waiting:    {Stage: "Waiting for you"},
-		failed:     {Stage: "Failed"},
-		suspended:  {Stage: "Suspended"},
-		inProgress: {Stage: "In progress"},
-		completed:  {Stage: "Completed"},
-		declined:   {Stage: "Approval rejected"},
-		canceled:   {Stage: "Canceled"},
+		waiting:         {Stage: "Waiting for you"},
+		failed:          {Stage: "Failed"},
+		suspended:       {Stage: "Suspended"},
+		inProgress:      {Stage: "In progress"},
+		waitingForStart: {Stage: "Waiting for start"},
+		completed:       {Stage: "Completed"},
+		declined:        {Stage: "Approval rejected"},
+		canceled:        {Stage: "Canceled"},
 	}
 
 	answered := answeredJobs(all)
@@ -93,6 +95,8 @@ func stageOf(d *v1alpha1.Delegation, answered bool) int {
 		return waiting
 	case label == string(v1alpha1.ReasonSuspended):
 		return suspended
+	case state.IsWaitingForStart(d):
+		return waitingForStart
 	case !record.IsFinished(d):
 		return inProgress
 	case d.Status.Phase == v1alpha1.PhaseCompleted && !state.IsResultMissing(d):

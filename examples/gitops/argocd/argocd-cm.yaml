@@ -10,7 +10,8 @@ metadata:
   labels:
     app.kubernetes.io/part-of: argocd
 data:
-  # The conditions decide the health. Degraded: has failed, or needs a user. Suspended: waits for a reply, or is suspended.
+  # The conditions decide the health. Degraded: has failed, or needs a user.
+  # Suspended: waits for a reply or for its start time, or is suspended.
   resource.customizations.health.a2a.delegation.dev_Delegation: &health |
     if obj.status == nil or obj.status.conditions == nil or obj.status.observedGeneration ~= obj.metadata.generation then
       return { status = "Progressing", message = "The operator hasn't seen this version yet" }

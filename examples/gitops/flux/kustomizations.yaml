@@ -2,7 +2,7 @@
 # Create the namespace and the GitRepository first. Each job needs a messageId and a notAfter.
 #
 # Add neither dependsOn, nor wait, nor healthChecks. Flux applies no further commit while it waits, so an agent that is
-# down or a question without a reply would hold back every cancellation.
+# down, a question without a reply or a job that waits for its notBefore would hold back every cancellation.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

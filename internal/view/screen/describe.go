@@ -110,7 +110,7 @@ func formatHeading(n Node, now time.Time) string {
 		text += " (" + Line(reason, maxQuoted) + ")"
 	}
 
-	if !record.IsFinished(d) {
+	if !record.IsFinished(d) && !state.IsWaitingForStart(d) {
 		text += ", " + duration.HumanDuration(state.Duration(d, now)) + " so far"
 	}
 

@@ -43,6 +43,8 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	switch reason {
 	case v1alpha1.ReasonSuspended:
 		return p.resumeStep(d)
+	case v1alpha1.ReasonWaitingForStart:
+		return Step{"The job starts by itself at spec.notBefore. To wait for it", p.Command("watch", d)}
 	case v1alpha1.ReasonNoProgress, v1alpha1.ReasonQueueBlocked:
 		return Step{"If the task is stuck, cancel the job, which then can't be retried", p.Command("cancel", d)}
 	case v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelBlocked:

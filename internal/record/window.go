@@ -1,0 +1,42 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package record
+
+import "time"
+
+// This file determines whether spec.notBefore and spec.notAfter apply to a message.
+
+// UpcomingStart returns spec.notBefore while it holds a job back, and the zero time otherwise.
+func (r *Record) UpcomingStart(now time.Time) time.Time {
+	start := r.Spec.NotBefore
+	if start == nil || r.IsReply() || !r.isAwaitingSend() || !now.Before(start.Time) {
+		return time.Time{}
+	}
+	return start.Time
+}
+
+// NotAfter returns spec.notAfter while the message is certainly unsent, and the zero time otherwise. It never applies
+// to a retry that the user has requested.
+func (r *Record) NotAfter() time.Time {
+	if r.Spec.NotAfter == nil || r.Retry.Requested || !r.isAwaitingSend() {
+		return time.Time{}
+	}
+	return r.Spec.NotAfter.Time
+}
+
+func (r *Record) isAwaitingSend() bool {
+	return r.Delivery == Fresh || r.Delivery == NotAccepted
+}
+
+// postponeToStart returns spec.notBefore if that is later than t, unless the message was attempted before it.
+func (r *Record) postponeToStart(t time.Time) time.Time {
+	start := r.Spec.NotBefore
+	if start == nil || !start.After(t) {
+		return t
+	}
+	if r.Attempt != nil && r.Attempt.First.Before(start.Time) {
+		return t
+	}
+	return start.Time
+}
