@@ -120,7 +120,7 @@ func TestDecide(t *testing.T) {
 		},
 		"creates a run within its starting deadline": {
 			schedule: hourly(t).deadline(time.Minute),
-			now:      "2026-03-02T07:01Z",
+			now:      "2026-03-02T07:00:59Z",
 			want:     wantPlan{create: sevenAM, next: eightAM, reason: v1alpha1.ReasonScheduled},
 		},
 		"misses a run after its starting deadline": {

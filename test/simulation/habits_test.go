@@ -123,7 +123,7 @@ func (t team) submit(s script, options ...option) {
 		}
 	}
 
-	t.agent.submit(t.namespace, s, options...)
+	t.agent.submit(t.namespace, s, append(options, t.inventWindow(s.Name))...)
 }
 
 // mayInterfere perhaps cancels, deletes, abandons or suspends a job a little later.
@@ -265,6 +265,10 @@ func (t team) chainJobs() {
 func (t team) runSchedule() {
 	s := t.inventScript("")
 	t.agent.schedule(t.namespace, s, pick(t.dice, v1alpha1.ConcurrencyAllow, v1alpha1.ConcurrencyForbid, v1alpha1.ConcurrencyReplace))
+
+	if d := t.w.newDice("starting deadline", s.Name); d.chance(40) {
+		t.w.setStartingDeadline(t.namespace, s.Name, pick(d, 5, 30, 90))
+	}
 }
 
 // leaveQuestions creates many jobs whose questions wait for the on-call user.
@@ -275,7 +279,7 @@ func (t team) leaveQuestions() {
 // reapplyJob deletes a job with a messageId at any point of its life, and applies the same manifest again.
 func (t team) reapplyJob() {
 	s := t.inventScript("")
-	options := []option{withMessageID("m-" + s.Name)}
+	options := []option{withMessageID("m-" + s.Name), t.inventWindow(s.Name)}
 	if t.chance(50) {
 		options = append(options, orphaning)
 	}

@@ -92,6 +92,7 @@ func allScenarios() map[string]func(*world) {
 		slowScenarios,
 		summaryScenarios,
 		unpromisedScenarios,
+		windowScenarios,
 		raiseScenarios(),
 		toolScenarios(),
 		contradictionScenarios(),

@@ -61,7 +61,7 @@ func (s *sim) checkSend(attempt *sendAttempt) {
 	s.checkRejectionIsWithheld(attempt, d)
 	s.checkBodyCount(attempt)
 	s.checkSendsInDoubt(attempt)
-	s.checkNotAfter(attempt, d)
+	s.checkWindow(attempt)
 	s.checkDeliveryDeadline(attempt, d)
 	s.checkRetryCount(attempt)
 	s.checkNewID(attempt, d)
@@ -77,22 +77,6 @@ func (s *sim) checkJournaled(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	}
 }
 
-// checkNotAfter checks that no new work begins after spec.notAfter, unless a user has requested it.
-func (s *sim) checkNotAfter(attempt *sendAttempt, d *v1alpha1.Delegation) {
-	retryNumber := attempt.call.Retry.Number
-	if d.Spec.NotAfter == nil || s.retryOf(attempt.id, retryNumber).requested {
-		return
-	}
-
-	status := &attempt.decidedOn.Status
-	isUnsentRetry := retryNumber > 0 && status.Attempts == attempt.Number-1 && status.Delivery.State == v1alpha1.DeliveryNotAccepted
-	beginsWork := attempt.numberInRetry() == 1 || isUnsentRetry
-	lateBy := attempt.decidedAt.Sub(d.Spec.NotAfter.Time)
-	if beginsWork && lateBy >= 0 {
-		s.violate(promiseInTime, "attempt %d of %s begins %s after notAfter", attempt.Number, d.Name, lateBy)
-	}
-}
-
 // checkDeliveryDeadline checks that no attempt begins after spec.deliveryDeadline, unless a user has asked for a resend.
 func (s *sim) checkDeliveryDeadline(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	status := &attempt.decidedOn.Status
@@ -104,7 +88,8 @@ func (s *sim) checkDeliveryDeadline(attempt *sendAttempt, d *v1alpha1.Delegation
 	}
 
 	retry := s.retryOf(attempt.id, attempt.call.Retry.Number)
-	deadline := deadlineStart(earliest(retry.started, attempt.First), status).Add(d.Spec.DeliveryDeadline.Duration)
+	began := latest(earliest(retry.started, attempt.First), awaitedStart(attempt.decidedOn, attempt.First))
+	deadline := deadlineStart(began, status).Add(d.Spec.DeliveryDeadline.Duration)
 	lateBy := attempt.decidedAt.Sub(deadline)
 	if lateBy >= 0 {
 		s.violate(promiseInTime, "attempt %d of %s begins %s after the deliveryDeadline", attempt.Number, d.Name, lateBy)

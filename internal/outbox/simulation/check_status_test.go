@@ -295,7 +295,7 @@ func (s *sim) checkSucceeded(d *v1alpha1.Delegation) {
 	}
 }
 
-// checkDeadlinePause checks that only a wait for a user or another job stops a deadline.
+// checkDeadlinePause checks that only a wait for a user, for another job or for the start time stops a deadline.
 func (s *sim) checkDeadlinePause(old, next *v1alpha1.Delegation) {
 	if old.Status.Delivery.Internal.DeadlinePaused || !next.Status.Delivery.Internal.DeadlinePaused {
 		return
@@ -303,7 +303,8 @@ func (s *sim) checkDeadlinePause(old, next *v1alpha1.Delegation) {
 
 	reason := next.Status.Reason()
 	waitsForJob := len(next.Spec.Refines) > 0 || reason == v1alpha1.ReasonWaitingForContext || reason == v1alpha1.ReasonWaitingForDelegation
-	waits := next.Spec.Suspend || waitsForJob
+	waitsForStart := reason == v1alpha1.ReasonWaitingForStart || startsAfter(next, s.now())
+	waits := next.Spec.Suspend || waitsForJob || waitsForStart
 	if !waits || isReply(next) || next.Status.Delivery.State == v1alpha1.DeliveryInDoubt {
 		s.violate(promiseInTime, "the deliveryDeadline of %s stops while it is %s", next.Name, reason)
 	}

@@ -250,6 +250,18 @@ var hookedDefects = []struct {
 		wantBroken: promiseInTime,
 	},
 	{
+		name:       "a refused message is sent after notAfter",
+		hooks:      defectHooks{next: misreads(ignoreNotAfterOfRefusal)},
+		firstSeed:  1,
+		wantBroken: promiseInTime,
+	},
+	{
+		name:       "a job is sent before notBefore",
+		hooks:      defectHooks{next: misreads(func(d *v1alpha1.Delegation) { d.Spec.NotBefore = nil })},
+		firstSeed:  1,
+		wantBroken: promiseNotEarly,
+	},
+	{
 		name:       "a reply goes to any task and question",
 		hooks:      defectHooks{next: takesAnyQuestion},
 		firstSeed:  73,
@@ -432,6 +444,12 @@ func ignoreDeadlines(d *v1alpha1.Delegation) {
 
 func ignoreNotAfterOfRetry(d *v1alpha1.Delegation) {
 	if d.Status.Delivery.Retry > 0 {
+		d.Spec.NotAfter = nil
+	}
+}
+
+func ignoreNotAfterOfRefusal(d *v1alpha1.Delegation) {
+	if d.Status.Delivery.Retry == 0 && d.Status.Attempts > 0 {
 		d.Spec.NotAfter = nil
 	}
 }

@@ -23,6 +23,7 @@ const (
 	promiseSwap         = "every write is a compare-and-swap"
 	promiseJournalFirst = "the journal comes before the first byte"
 	promiseTruth        = "what the status says is true"
+	promiseNotEarly     = "no work begins before its start time"
 	promiseInTime       = "nothing is sent after its deadline"
 	promiseWithheld     = "the rejection of an untyped question ends the job, and is never sent"
 	promiseCanceled     = "a deleted Delegation's task is canceled"

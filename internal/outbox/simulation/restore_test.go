@@ -26,11 +26,11 @@ func (r *fakeReplica) presumeAttempt(scope *reconcileScope, step outbox.PresumeA
 }
 
 // checkUnsentSinceBackup runs when an attempt is written to the journal. A job with the mark of a restore may continue where its backup
-// ends only if the agent has made a promise.
+// ends only if the agent has made a promise, or if the start time in the backup was still ahead at the restore.
 func (s *sim) checkUnsentSinceBackup(attempt *sendAttempt, d *v1alpha1.Delegation) {
 	backedUp := s.facts[attempt.id].backedUp
 	isRestored := d.Labels[veleroLabel] != "" && backedUp != nil && backedUp.UID != d.UID
-	if !isRestored || isReply(d) {
+	if !isRestored || isReply(d) || startsAfter(backedUp, d.CreationTimestamp.Time) {
 		return
 	}
 

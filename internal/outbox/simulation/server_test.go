@@ -330,7 +330,7 @@ func specChanged(old, next *v1alpha1.DelegationSpec) bool {
 	sameRequests := sameRetries && ptr.Equal(old.Resolution, next.Resolution)
 	sameExpectation := reflect.DeepEqual(old.Expect, next.Expect)
 
-	unchanged := sameIDs && sameFlags && sameRequests && sameExpectation
+	unchanged := sameIDs && sameFlags && sameRequests && sameExpectation && old.NotBefore.Equal(next.NotBefore)
 	return !unchanged
 }
 

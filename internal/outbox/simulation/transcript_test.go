@@ -159,6 +159,9 @@ func formatSpec(spec *v1alpha1.DelegationSpec) string {
 	if spec.ActiveDeadlineSeconds != nil {
 		text += fmt.Sprintf(" active=%ds", *spec.ActiveDeadlineSeconds)
 	}
+	if spec.NotBefore != nil {
+		text += fmt.Sprintf(" notBefore=%.0fs", spec.NotBefore.Sub(startOfTime).Seconds())
+	}
 	if spec.NotAfter != nil {
 		text += fmt.Sprintf(" notAfter=%.0fs", spec.NotAfter.Sub(startOfTime).Seconds())
 	}

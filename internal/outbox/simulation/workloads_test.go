@@ -171,6 +171,7 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 	if !isReply(d) {
 		d.Spec.Expect = s.drawExpectation()
 	}
+	s.drawStart(d)
 	facts.manifest = d.Spec
 	s.facts = append(s.facts, facts)
 
@@ -179,6 +180,7 @@ func (s *sim) submit(name string, customize func(*v1alpha1.Delegation)) int {
 	s.trace("user", name, "creates %s", formatSpec(&d.Spec))
 
 	s.planEdit(id)
+	s.planStartEdit(id)
 	s.planResolutions(id)
 	if d.Spec.Expect != nil {
 		s.planExpectationEdit(id)

@@ -27,6 +27,7 @@ type sim struct {
 	virtualClock
 	dice
 	expectationDice dice
+	windowDice      dice
 
 	seed  uint64
 	plan  schedulePlan
@@ -78,6 +79,7 @@ func newSim(seed uint64, hooks defectHooks) *sim {
 		seed:            seed,
 		dice:            newDice(seed),
 		expectationDice: newExpectationDice(seed),
+		windowDice:      newWindowDice(seed),
 		hooks:           hooks,
 		summaries:       map[*v1alpha1.Delegation]*record.Summary{},
 	}

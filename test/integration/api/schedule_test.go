@@ -138,6 +138,7 @@ func TestScheduleTemplateHasNoFieldsOfOneMessage(t *testing.T) {
 		"attempted":    true,
 		"continues":    object("name", "d"),
 		"cancel":       true,
+		"notBefore":    "2026-10-01T00:00:00Z",
 		"notAfter":     "2026-10-01T00:00:00Z",
 		"resolution":   object("action", "Abandon"),
 		"retryRequest": retryRequest(1),

@@ -227,6 +227,16 @@ var states = []state{
 		wantActions: "cancel resume",
 	},
 	{
+		name:        "a job that waits for its start is suspended",
+		agent:       agentWithTasksIn(a2a.TaskStateWorking),
+		spec:        func(d *v1alpha1.DelegationSpec) { d.NotBefore = &metav1.Time{Time: time.Now().Add(time.Hour)} },
+		phase:       v1alpha1.PhasePending,
+		reason:      "WaitingForStart",
+		wantArgo:    suspended,
+		wantKstatus: status.InProgressStatus,
+		wantActions: "cancel",
+	},
+	{
 		name:  "a reply without its job is progressing",
 		agent: agentWithTasksIn(a2a.TaskStateWorking),
 		spec: func(d *v1alpha1.DelegationSpec) {

@@ -93,6 +93,7 @@ var delegationFields = map[string]fieldChange{
 	"continues.name":         {patch: `"continues":{"name":"other"}`},
 	"continues.digest":       {patch: `"continues":{"name":"JOB","digest":"` + harness.AnyDigest + `"}`},
 	"cancel":                 {patch: `"cancel":true`, acceptedOn: "reply job"},
+	"notBefore":              {patch: `"notBefore":"2000-01-01T00:00:00Z"`, acceptedOn: "job"},
 	"notAfter":               {patch: `"notAfter":"2000-01-01T00:00:00Z"`, acceptedOn: "job"},
 	"resolution.action":      {patch: `"resolution":{"action":"Resend","attempt":1,"author":"edda"}`, acceptedOn: "job"},
 	"resolution.taskId":      {patch: `"resolution":{"action":"Adopt","attempt":1,"taskId":"TASK","author":"edda"}`, acceptedOn: "job"},
