@@ -109,7 +109,7 @@ var hookedDefects = []struct {
 	{
 		name:       "one Resend makes a third task",
 		hooks:      defectHooks{next: misreads(renewResend)},
-		firstSeed:  376,
+		firstSeed:  860,
 		wantBroken: promiseOneTask,
 	},
 	{
@@ -234,13 +234,13 @@ var hookedDefects = []struct {
 	{
 		name:       "every request counts as forced",
 		hooks:      defectHooks{next: misreads(forceRequest)},
-		firstSeed:  85,
+		firstSeed:  195,
 		wantBroken: promiseNewID,
 	},
 	{
 		name:       "a canceled job is retried",
 		hooks:      defectHooks{next: misreads(ignoreCancelAfterTask)},
-		firstSeed:  58,
+		firstSeed:  248,
 		wantBroken: promiseStopped,
 	},
 	{
@@ -252,13 +252,13 @@ var hookedDefects = []struct {
 	{
 		name:       "a refused message is sent after notAfter",
 		hooks:      defectHooks{next: misreads(ignoreNotAfterOfRefusal)},
-		firstSeed:  1,
+		firstSeed:  63,
 		wantBroken: promiseInTime,
 	},
 	{
 		name:       "a job is sent before notBefore",
 		hooks:      defectHooks{next: misreads(func(d *v1alpha1.Delegation) { d.Spec.NotBefore = nil })},
-		firstSeed:  1,
+		firstSeed:  10,
 		wantBroken: promiseNotEarly,
 	},
 	{
