@@ -118,7 +118,8 @@ var windowScenarios = map[string]func(*world){
 	},
 	"job is retried inside its window, and says why it isn't afterwards": func(w *world) {
 		a := w.setUp(traits{})
-		a.submit(books, script{Name: "pay", Work: 5 * time.Minute, Failures: 2}, withRetries(2), notBefore(time.Hour), notAfter(70*time.Minute))
+		payment := script{Name: "pay", Work: 5 * time.Minute, Failures: 2}
+		a.submit(books, payment, withRetries(2), notBefore(time.Hour), notAfter(70*time.Minute))
 
 		w.expectPhaseAfter(2*time.Hour, "pay", v1alpha1.PhaseFailed)
 		w.expectMessage(books, "pay", "a retry that would begin after spec.notAfter")

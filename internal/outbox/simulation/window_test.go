@@ -67,7 +67,8 @@ func (s *sim) checkWindow(attempt *sendAttempt) {
 	}
 
 	if startsAfter(d, attempt.decidedAt) {
-		s.violate(promiseNotEarly, "attempt %d of %s begins %s before notBefore", attempt.Number, d.Name, d.Spec.NotBefore.Sub(attempt.decidedAt))
+		earlyBy := d.Spec.NotBefore.Sub(attempt.decidedAt)
+		s.violate(promiseNotEarly, "attempt %d of %s begins %s before notBefore", attempt.Number, d.Name, earlyBy)
 	}
 
 	if d.Spec.NotAfter == nil || s.retryOf(attempt.id, attempt.call.Retry.Number).requested {

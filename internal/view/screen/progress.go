@@ -22,6 +22,9 @@ const resultColumns = 60
 // Progress returns one line about a Delegation. It has no time, so that callers can skip equal lines.
 func Progress(d *v1alpha1.Delegation, namespaces bool) string {
 	text := cmp.Or(activity(d), join(": ", distinctReason(d), d.Status.Message()))
+	if state.IsSentAfterWait(d) {
+		text = "" // the status still describes the wait
+	}
 	line := fmt.Sprintf("%-24s  %-13s  %s", formatName(d, namespaces), state.Label(d), textutil.CleanLine(text))
 
 	return strings.TrimSpace(line)

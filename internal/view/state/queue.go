@@ -24,7 +24,7 @@ func IsQueued(d *v1alpha1.Delegation) bool {
 	if IsNew(d) {
 		return d.Spec.Continues == nil && !d.Spec.Suspend
 	}
-	return d.Status.Reason() == v1alpha1.ReasonQueued && !isSentAfterWait(d)
+	return d.Status.Reason() == v1alpha1.ReasonQueued && !IsSentAfterWait(d)
 }
 
 // IsNew reports whether a Delegation has neither a status nor an attempt.
@@ -32,8 +32,8 @@ func IsNew(d *v1alpha1.Delegation) bool {
 	return d.Status.Phase == "" && !d.Spec.Attempted
 }
 
-// isSentAfterWait reports whether a job is being sent, although its status still says Queued or WaitingForStart.
-func isSentAfterWait(d *v1alpha1.Delegation) bool {
+// IsSentAfterWait reports whether a job is being sent, although its status still says Queued or WaitingForStart.
+func IsSentAfterWait(d *v1alpha1.Delegation) bool {
 	reason := d.Status.Reason()
 	hasWaited := reason == v1alpha1.ReasonQueued || reason == v1alpha1.ReasonWaitingForStart
 	return hasWaited && record.Read(d).Delivery == record.InDoubt
