@@ -20,6 +20,10 @@ nameReference:
     path: spec/message/parts/valueFrom/artifactRef/delegation
   - kind: DelegationSchedule
     path: spec/template/spec/message/parts/valueFrom/artifactRef/delegation
+  - kind: Delegation
+    path: spec/message/parts/valueFrom/resultsOf/delegations
+  - kind: DelegationSchedule
+    path: spec/template/spec/message/parts/valueFrom/resultsOf/delegations
 - kind: ConfigMap
   version: v1
   fieldSpecs:

@@ -138,6 +138,7 @@ func TestKustomizeComponentRewritesReferences(t *testing.T) {
 		"agentRef: name: finance namespace: agents",
 		"configMapKeyRef: key: bank.csv name: prod-september",
 		"artifactRef: delegation: prod-reconcile-2026-09",
+		"resultsOf: delegations: - elsewhere - prod-reconcile-2026-09",
 		"refines: - name: prod-reconcile-2026-09",
 	} {
 		if !strings.Contains(out, want) {

@@ -185,6 +185,11 @@ func TestValueFromNeedsTheRightToGetTheSource(t *testing.T) {
 	nightly.Name = "nightly"
 	s.Create(stored, nightly)
 
+	var largestBatch []string
+	for i := range v1alpha1.MaxResultsOf {
+		largestBatch = append(largestBatch, fmt.Sprintf("%0253d", i))
+	}
+
 	outcomes := map[string]outcome{
 		"allows a readable ConfigMap":  allowed(tryCreate(t, mallory, only(fromConfigMap("public")))),
 		"allows a readable Secret":     allowed(tryCreate(t, mallory, only(fromSecret("public")))),
@@ -201,6 +206,13 @@ func TestValueFromNeedsTheRightToGetTheSource(t *testing.T) {
 		"refuses a new schedule":       refused(tryCreate(t, mallory, s.Schedule("@daily", only(fromSecret("bank")))), "secrets/bank"),
 		"refuses another user's result": refused(
 			tryCreate(t, mallory, only(fromArtifact("stored"))), "valueFrom.artifactRef names delegations/stored"),
+		"allows a batch for a reader of all jobs": allowed(tryCreate(t, reader, only(fromResults(largestBatch...)))),
+		"refuses a batch for a reader of some jobs": refused(
+			tryCreate(t, mallory, only(fromResults("public"))), "valueFrom.resultsOf needs the get verb on all Delegations"),
+		"refuses a batch in a schedule": refused(
+			tryCreate(t, mallory, s.Schedule("@daily", only(fromResults("stored")))), "valueFrom.resultsOf"),
+		"refuses a batch after 16 readable sources": refused(tryCreate(t, mallory, after(16, fromResults("stored"))), "valueFrom.resultsOf"),
+		"allows a batch after 16 readable sources":  allowed(tryCreate(t, reader, after(16, fromResults("stored")))),
 		"refuses another agent for a schedule": refused(
 			tryPatch(t, mallory, nightly, `{"spec":{"template":{"spec":{"agentRef":{"name":"evil"}}}}}`), "secrets/bank"),
 	}
@@ -326,6 +338,10 @@ func fromConfigMap(name string) v1alpha1.ValueSource {
 
 func fromSecret(name string) v1alpha1.ValueSource {
 	return v1alpha1.ValueSource{SecretKeyRef: &v1alpha1.KeyReference{Name: name, Key: "k"}}
+}
+
+func fromResults(delegations ...string) v1alpha1.ValueSource {
+	return v1alpha1.ValueSource{ResultsOf: &v1alpha1.ResultsReference{Delegations: delegations}}
 }
 
 func fromArtifact(delegation string) v1alpha1.ValueSource {

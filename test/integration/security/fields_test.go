@@ -84,6 +84,14 @@ var jobFields = map[string]fieldChange{
 		patch:      partWith(`"valueFrom":{"artifactRef":{"delegation":"d","name":"approve"}}`),
 		acceptedOn: "schedule",
 	},
+	"message.parts.valueFrom.resultsOf.delegations": {
+		patch:      partWith(`"valueFrom":{"resultsOf":{"delegations":["JOB"]}}`),
+		acceptedOn: "schedule",
+	},
+	"message.parts.valueFrom.resultsOf.maxFailed": {
+		patch:      partWith(`"valueFrom":{"resultsOf":{"delegations":["JOB","approve"],"maxFailed":1}}`),
+		acceptedOn: "schedule",
+	},
 }
 
 // delegationFields are only in a Delegation's spec.

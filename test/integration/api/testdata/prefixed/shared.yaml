@@ -12,3 +12,6 @@ spec:
     - valueFrom:
         artifactRef:
           delegation: reconcile-2026-09
+    - valueFrom:
+        resultsOf:
+          delegations: [elsewhere, reconcile-2026-09]
