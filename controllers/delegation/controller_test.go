@@ -137,6 +137,10 @@ func TestTTLWaitsForDependents(t *testing.T) {
 		"a Delegation that refines the source": func(spec *v1alpha1.DelegationSpec) {
 			spec.Refines = []v1alpha1.DelegationReference{{Name: "source"}}
 		},
+		"a Delegation that joins the source's result with others": func(spec *v1alpha1.DelegationSpec) {
+			ref := &v1alpha1.ResultsReference{Delegations: []string{"other", "source"}}
+			spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{ResultsOf: ref}}}
+		},
 		"a Delegation that sends an artifact of the source": func(spec *v1alpha1.DelegationSpec) {
 			ref := &v1alpha1.ArtifactReference{Delegation: "source", Name: "report"}
 			spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{ArtifactRef: ref}}}

@@ -45,6 +45,9 @@ type delegationState struct {
 	sending atomic.Bool
 	// excluded is true if the namespace may no longer use the agent.
 	excluded atomic.Bool
+	// awaitedMember names a job of valueFrom.resultsOf that is missing or unfinished, or is nil. Until that job changes,
+	// changes of the other members need no reconcile.
+	awaitedMember atomic.Pointer[string]
 	// secrets are the values to redact from the agent's responses. A job's replies use them too.
 	secrets secretMemory
 }

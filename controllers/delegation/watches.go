@@ -204,7 +204,8 @@ func (r *Reconciler) mapSource(kind string) handler.MapFunc {
 		requests := r.listRequests(ctx, o.GetNamespace(), cache.BySource, kind+"/"+o.GetName())
 
 		if job := results.DelegationName(o.GetName()); job != "" {
-			requests = append(requests, r.listRequests(ctx, o.GetNamespace(), cache.BySource, cache.ResultKey(job))...)
+			woken := r.listWokenByJob(ctx, o.GetNamespace(), cache.BySource, cache.ResultKey(job), job)
+			requests = append(requests, woken...)
 		}
 
 		for _, agent := range watches.AgentsReferencing(ctx, r.Client, kind, o) {
@@ -220,7 +221,7 @@ func (r *Reconciler) mapDependents(ctx context.Context, o client.Object) []recon
 	d := o.(*v1alpha1.Delegation)
 
 	return slices.Concat(
-		r.listRequests(ctx, d.Namespace, cache.ByDependency, d.Name),
+		r.listWokenByJob(ctx, d.Namespace, cache.ByDependency, d.Name, d.Name),
 		r.listNextInContext(ctx, d),
 		r.listExpiringSources(ctx, d),
 		r.listWokenByReply(ctx, d),

@@ -94,6 +94,14 @@ type PartError struct {
 	Err error
 }
 
+// NewPartError attributes an error to the part with an index, unless a [Source] has attributed it to another part.
+func NewPartError(index int, err error) *PartError {
+	if attributed, ok := errors.AsType[*PartError](err); ok {
+		return attributed
+	}
+	return &PartError{Field: fmt.Sprintf("spec.message.parts[%d]", index), Err: err}
+}
+
 func (e *PartError) Error() string { return e.Field + ": " + e.Err.Error() }
 func (e *PartError) Unwrap() error { return e.Err }
 
@@ -116,7 +124,7 @@ func BuildAs(
 	builder := partsBuilder{source: source, hmacs: map[int][]byte{}}
 	for i, spec := range d.Spec.Message.Parts {
 		if err := builder.add(spec); err != nil {
-			return nil, &PartError{Field: fmt.Sprintf("spec.message.parts[%d]", i), Err: err}
+			return nil, NewPartError(i, err)
 		}
 	}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
@@ -148,4 +149,39 @@ func TestStoredSpecDigestWithEveryField(t *testing.T) {
 	d.Spec.Message.Parts = append(d.Spec.Message.Parts, fromSecret("pin"), result)
 
 	assert.Stored(t, "the digest", DigestSpec(d), "sha256:5be0924211794bf1230d6f7df993334fd0893f3728ce516a90e066ec8d0bc20b")
+}
+
+// The digests of a message cover these bytes, including the order of the members and each escape sequence.
+func TestStoredJoinedResults(t *testing.T) {
+	var joined JoinedResults
+	joined.Add("web", []byte("<a> & \"b\" \\ / €\n\r\t\b\f\x00\x1f\x7f\u2028\ufffd😀"))
+	joined.AddFailed("shop")
+	joined.Add("api", nil)
+	joined.Add("blog", []byte{0xff})
+
+	value := joined.Value()
+
+	assert.Stored(t, "the media type", value.MediaType, "application/json")
+	assert.Stored(t, "the content", string(value.Content),
+		`{"results":[{"name":"web","text":"<a> & \"b\" \\ / €\n\r\t\b\f\u0000\u001f`+"\x7f"+`\u2028`+"\ufffd"+`😀"},`+
+			`{"name":"api","text":""}],"failed":["shop","blog"]}`)
+}
+
+func TestStoredDigestsWithJoinedResults(t *testing.T) {
+	const content = `{"results":[{"name":"b","text":"ok"},{"name":"a","text":"ok"}],"failed":[]}`
+	batch := &v1alpha1.ResultsReference{Delegations: []string{"b", "a"}, MaxFailed: 1}
+	d := delegation(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ResultsOf: batch}})
+
+	var joined JoinedResults
+	joined.Add("b", []byte("ok"))
+	joined.Add("a", []byte("ok"))
+	m, err := Build(d, record.Envelope{}, func(v1alpha1.ValueSource) (Value, error) { return joined.Value(), nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	assert.Stored(t, "the text", m.Request.Message.Parts[0].Text(), content)
+	assert.Stored(t, "the digest of the input", m.Inputs[0], sha256Of(content))
+	assert.Stored(t, "the digest of the spec", m.Content.Message,
+		sha256Of(`{"parts":[{"valueFrom":{"resultsOf":{"delegations":["b","a"],"maxFailed":1}}}]}`))
 }
