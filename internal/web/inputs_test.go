@@ -49,3 +49,18 @@ func recordInputDigest(t *testing.T, d *v1alpha1.Delegation) {
 		t.Fatal("the journal has no digest")
 	}
 }
+
+func TestJoinedResultsAreListedWithoutReadingThem(t *testing.T) {
+	batch := &v1alpha1.ResultsReference{Delegations: []string{"a", "b", "c", "d"}, MaxFailed: 1}
+	d := &v1alpha1.Delegation{}
+	d.Spec.Message.Parts = []v1alpha1.Part{{ValueFrom: &v1alpha1.ValueSource{ResultsOf: batch}}}
+	recordInputDigest(t, d)
+
+	input := new(visit).listInputs(t.Context(), d)[0]
+	_, err := input.read()
+
+	const want = "it joins the results of 4 jobs (a, b, c, …; 1 may fail), which their own pages show"
+	if input.Name != "results.json" || err == nil || err.Error() != want {
+		t.Errorf("got %s with the error %v, want results.json with %q", input.Name, err, want)
+	}
+}

@@ -4,6 +4,7 @@
 package screen
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -17,24 +18,45 @@ import (
 // maxQuoted is the width in columns at which a quoted message is cut.
 const maxQuoted = 160
 
-// describeMessage returns the message's first text and the number of other parts.
+// describeMessage returns the message's first text, its batch, and the number of other parts.
 func describeMessage(d *v1alpha1.Delegation) string {
 	if decision := DescribeConfirmation(d); decision != "" {
 		return "“" + Line(decision, maxQuoted) + "”"
 	}
 
 	parts := d.Spec.Message.Parts
-	at := slices.IndexFunc(parts, IsPlainText)
-	if at < 0 {
-		return Count(len(parts), "part")
+	otherParts := len(parts)
+
+	var text, results, others string
+	if at := slices.IndexFunc(parts, IsPlainText); at >= 0 {
+		text = "“" + Line(*parts[at].Text, maxQuoted) + "”"
+		otherParts--
+	}
+	if batch := d.Spec.Message.ResultsOf(); batch != nil {
+		results = DescribeBatch(batch)
+		otherParts--
+	}
+	if otherParts > 0 || len(parts) == 0 {
+		others = Count(otherParts, "part")
 	}
 
-	text := "“" + Line(*parts[at].Text, maxQuoted) + "”"
-	if len(parts) > 1 {
-		text += " and " + Count(len(parts)-1, "part")
+	return join(" and ", text, results, others)
+}
+
+// DescribeBatch returns a text such as "the results of 200 jobs (a, b, c, …; 3 may fail)".
+func DescribeBatch(batch *v1alpha1.ResultsReference) string {
+	const maxNames = 3
+
+	names := batch.Delegations
+	details := strings.Join(names[:min(len(names), maxNames)], ", ")
+	if len(names) > maxNames {
+		details += ", …"
+	}
+	if batch.MaxFailed > 0 {
+		details += fmt.Sprintf("; %d may fail", batch.MaxFailed)
 	}
 
-	return text
+	return fmt.Sprintf("the results of %s (%s)", Count(len(names), "job"), details)
 }
 
 // IsPlainText reports whether a part is a text and not a file.

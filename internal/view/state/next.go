@@ -36,6 +36,8 @@ func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step
 		return Step{"The job has ended without this reply, so cancel the reply", p.Command("cancel", d)}
 	case isContextBlocked(d, all):
 		return Step{"If the context stays busy, cancel this job and create one in another", p.Command("cancel", d)}
+	case isBatchBeyondRetry(d, MapByName(all)):
+		return p.endStep(d, "Retries can't provide enough results, so this needs a higher maxFailed. To replace it")
 	case !record.IsFinished(d):
 		return p.unfinishedStep(d)
 	case d.Spec.Continues != nil:
@@ -127,7 +129,7 @@ func pendingReply(job *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha
 
 // blocker returns the job that has to make progress before d can, or nil.
 func blocker(d *v1alpha1.Delegation, byName map[string]*v1alpha1.Delegation) *v1alpha1.Delegation {
-	if record.IsFinished(d) || NeedsDecision(d) {
+	if record.IsFinished(d) || NeedsDecision(d) || isBatchBeyondRetry(d, byName) {
 		return nil
 	}
 

@@ -1,0 +1,58 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package plugin
+
+import (
+	"testing"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
+)
+
+func TestFromResults(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.Create(s.RemoteAgent(unusedURL).Build())
+	for _, job := range []*v1alpha1.Delegation{
+		s.Message("web", "Review").Build(),
+		s.Message("api", "Review").Build(),
+		s.ReplyTo("api-reply-1", "api", harness.AnyDigest, "yes").Build(),
+	} {
+		job.Labels = map[string]string{"batch": "reviews"}
+		s.Create(job)
+	}
+	s.Create(s.Message("unrelated", "Review").Build())
+	const create = "create sum --agent finance --text Summarize --from-results batch=reviews --max-failed 1 --label batch=reviews"
+	want := &v1alpha1.ResultsReference{Delegations: []string{"api", "web"}, MaxFailed: 1}
+
+	requireOutput(t, s, create, exitSuccess, "created")
+
+	t.Run("writes the names of the selected jobs, without replies", func(t *testing.T) {
+		assert.Equal(t, "resultsOf", s.In(t).Get("sum").Spec.Message.ResultsOf(), want)
+	})
+	t.Run("doesn't select its own job when it is repeated", func(t *testing.T) {
+		expectOutput(t, s.In(t), create, exitSuccess, "unchanged")
+	})
+	t.Run("is shown by describe", func(t *testing.T) {
+		expectOutput(t, s.In(t), "describe sum", exitSuccess, "the results of 2 jobs (api, web; 1 may fail)")
+	})
+	t.Run("is kept by a copy", func(t *testing.T) {
+		requireOutput(t, s.In(t), "create again --from sum", exitSuccess, "created")
+		assert.Equal(t, "resultsOf", s.In(t).Get("again").Spec.Message.ResultsOf(), want)
+	})
+
+	for flags, wantError := range map[string]string{
+		"--from-results batch=typo":                                 "create the jobs first",
+		"--from-results batch=reviews --max-failed 2":               "set --max-failed to less than 2",
+		"--from-results batch=reviews --max-failed -1":              "specify a number",
+		"--from-results batch=reviews --from-results batch=reviews": "only one batch",
+		"--from-results ==":                                         "KEY=VALUE",
+		"--text a --max-failed 1":                                   "without --from-results",
+	} {
+		t.Run("refuses "+flags, func(t *testing.T) {
+			expectOutput(t, s.In(t), "create x --agent finance "+flags, exitError, wantError)
+		})
+	}
+}
