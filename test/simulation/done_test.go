@@ -95,6 +95,10 @@ func (h *history) hasSameContent(t *task, d *v1alpha1.Delegation, at time.Time) 
 		return false
 	}
 
+	if d.Spec.Message.ResultsOf() != nil {
+		return h.hasSameBatch(t, d, at)
+	}
+
 	input := h.findInputTask(d, at)
 	return input == "" || input == h.findInputTask(sender, t.began())
 }

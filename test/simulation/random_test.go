@@ -120,6 +120,9 @@ func (w *world) planTeams(d dice, agents []*agent, isOrdinaryDay, hasStorm bool)
 
 		w.after(delay, func() {
 			habit := pick(t.dice, habits...)
+			if w.newDice("batch", i).chance(8) {
+				habit = team.summarizeBatch
+			}
 			if t.agent.mayForget && w.newDice("crash", i).chance(15) {
 				habit = team.surviveCrashes
 			}

@@ -61,6 +61,7 @@ func allScenarios() map[string]func(*world) {
 		shortScenarios(),
 		authorScenarios,
 		backfillScenarios,
+		batchScenarios,
 		breakerScenarios,
 		capacityScenarios,
 		cardScenarios,
