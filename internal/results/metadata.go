@@ -10,8 +10,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 const (
@@ -24,14 +27,22 @@ const (
 )
 
 // boundedMetadata returns as many members of a task's metadata as fit in the status, preferring small ones. If any are
-// dropped as too large or invalid, it adds "truncated": true. It returns nil if the metadata has no members.
+// dropped as too large or invalid, it adds "truncated": true. It leaves out the tokens of a single model call, and
+// returns nil if the metadata has no other members.
 func boundedMetadata(text []byte) *apiextensionsv1.JSON {
 	if len(text) > maxDecodedMetadata {
 		return &apiextensionsv1.JSON{Raw: []byte(`{"truncated":true}`)}
 	}
 
 	var members map[string]json.RawMessage
-	if err := json.Unmarshal(text, &members); err != nil || len(members) == 0 {
+	if err := json.Unmarshal(text, &members); err != nil {
+		return nil
+	}
+
+	for _, name := range wire.ModelCallUsageKeys(gjson.ParseBytes(text)) {
+		delete(members, name)
+	}
+	if len(members) == 0 {
 		return nil
 	}
 

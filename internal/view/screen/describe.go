@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
@@ -188,7 +189,7 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	return append(facts, metadataFacts(d)...)
 }
 
-// metadataFacts returns the task's metadata as one paragraph, because most of it is a framework's ids and token counts.
+// metadataFacts returns the task's metadata as one paragraph, because most of it is a framework's ids.
 func metadataFacts(d *v1alpha1.Delegation) []Fact {
 	var entries []string
 	for _, fact := range Metadata(d) {
@@ -325,16 +326,29 @@ func Metadata(d *v1alpha1.Delegation) []Fact {
 		return nil
 	}
 
-	return flattenObject("", gjson.ParseBytes(d.Status.TaskMetadata.Raw))
+	// The status of a job from an earlier release may still have the tokens of its last model call.
+	metadata := gjson.ParseBytes(d.Status.TaskMetadata.Raw)
+	hidden := wire.ModelCallUsageKeys(metadata)
+
+	var facts []Fact
+	for name, value := range metadata.ForEach {
+		if !slices.Contains(hidden, name.Str) {
+			facts = append(facts, flatten(name.Str, value)...)
+		}
+	}
+
+	return facts
 }
 
-func flattenObject(prefix string, object gjson.Result) (facts []Fact) {
-	for name, value := range object.ForEach {
-		if value.IsObject() {
-			facts = append(facts, flattenObject(prefix+name.Str+".", value)...)
-		} else {
-			facts = append(facts, Fact{Line(prefix+name.Str, maxQuoted), Line(value.String(), maxQuoted)})
-		}
+// flatten returns one fact for a value, or one for each member of an object.
+func flatten(path string, value gjson.Result) []Fact {
+	if !value.IsObject() {
+		return []Fact{{Line(path, maxQuoted), Line(value.String(), maxQuoted)}}
+	}
+
+	var facts []Fact
+	for name, member := range value.ForEach {
+		facts = append(facts, flatten(path+"."+name.Str, member)...)
 	}
 
 	return facts
