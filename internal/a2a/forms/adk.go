@@ -6,6 +6,7 @@ package forms
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,6 +18,8 @@ const (
 	adkFunction = "adk_request_confirmation"
 	// adkCredentialFunction requests a credential. Words can supply only the URL to which an OAuth consent leads.
 	adkCredentialFunction = "adk_request_credential"
+	// adkInputFunction is the function with which a workflow requests an input.
+	adkInputFunction = "adk_request_input"
 	// adkWorkflowPrefix begins the ID of the call with which a workflow requests the confirmation of a tool node.
 	adkWorkflowPrefix = "wf_tool_confirmation:"
 	// adkDefaultHint is the prefix of ADK's default hint, which addresses developers and is not displayed.
@@ -182,14 +185,18 @@ func completesSignIn(redirect, link string) bool {
 	return response.Query().Has("code") && response.Query().Get("state") == request.Query().Get("state")
 }
 
-// addADKInput adds a field for the result of a call. A call that has nothing but a message is displayed as that text.
+// addADKInput adds a field for the result of a call. A call that has nothing but a message is displayed as that text,
+// and a workflow's request as its message and payload.
 func (r *Request) addADKInput(fieldName string, call gjson.Result) {
 	tool := call.Get("name").Str
 	args := call.Get("args")
 	message := args.Get("message")
 
 	r.addNote(message)
-	if message.Str == "" || len(args.Map()) > 1 {
+	switch {
+	case isADKRequestInput(call):
+		r.addNote(args.Get("payload"))
+	case message.Str == "" || len(args.Map()) > 1:
 		r.addCall(tool, args)
 	}
 
@@ -201,13 +208,31 @@ func (r *Request) addADKInput(fieldName string, call gjson.Result) {
 	})
 }
 
+// isADKRequestInput reports whether a call is a workflow's RequestInput, and has no argument that its display omits.
+func isADKRequestInput(call gjson.Result) bool {
+	args := call.Get("args").Map()
+	for name := range args {
+		if !slices.Contains([]string{"interruptId", "message", "payload", "response_schema"}, name) {
+			return false
+		}
+	}
+
+	return call.Get("name").Str == adkInputFunction && args["interruptId"].Exists()
+}
+
 // addADKWorkflowInput adds the RequestInput of a workflow. Code reads that value instead of a model, and a value of the
 // wrong type fails the task.
 func (r *Request) addADKWorkflowInput(fieldName string, call gjson.Result) {
 	r.addADKInput(fieldName, call)
 
+	// The field conveys only a type and its choices, but not the members of an object, or any limits.
+	schema := call.Get("args.response_schema")
+	if isADKRequestInput(call) && len(schema.Map()) > 1 {
+		r.Notes = append(r.Notes, "The answer's schema: "+formatJSON(schema.Raw))
+	}
+
 	field := &r.Fields[len(r.Fields)-1]
-	declared := parseField(fieldName, call.Get("args.response_schema"), nil)
+	declared := parseField(fieldName, schema, nil)
 	if declared.isUntyped() || declared.Multiple {
 		field.Type = ""
 		field.sentAsText = true

@@ -131,6 +131,10 @@ func (r *Request) validateDecision(decision Decision) error {
 	if decision != Approve && decision != Reject {
 		return answerError("decision", fmt.Sprintf("there is no %q", decision), "approve or reject")
 	}
+	if r.Untyped() && len(r.Fields) == 1 {
+		return answerError("decision", "the agent doesn't ask for approval",
+			"reply with the text approve if it expects that word, or provide the value that it asks for")
+	}
 	if !r.Approval && len(r.Fields) > 0 {
 		return answerError("decision", "the agent doesn't ask for approval", "provide the values that it asks for")
 	}
