@@ -4,6 +4,7 @@
 package outbox
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -24,11 +25,11 @@ func (s *statusDraft) completeFailure(report record.Report) record.Report {
 	}
 	dec := jobDecision{s.decision}
 
-	work := dec.nameCalledTools(s) + " may have run"
+	work := dec.describeCalledTools(s)
 	namesWork := report.Reason == v1alpha1.ReasonFailedAfterWork || strings.HasSuffix(report.Summary, work)
 	if len(s.Tools) > 0 && !namesWork {
 		report.Summary = strings.TrimPrefix(report.Summary+"; "+work, "; ")
-		report.Message = text.AppendSentence(report.Message, "The tool "+work)
+		report.Message = text.AppendSentence(report.Message, "During the task, "+work)
 	}
 
 	if obstacle := dec.describeRetryObstacle(s, report.Reason); obstacle != "" {
@@ -37,20 +38,40 @@ func (s *statusDraft) completeFailure(report record.Report) record.Report {
 	return report
 }
 
-// nameCalledTools returns the expected tool that the task has called, or else its last tools, such as "look or ship".
-func (dec jobDecision) nameCalledTools(draft *statusDraft) string {
+// describeCalledTools names the expected tool that the task has called, or else its last tools, as in "look or ship may
+// have run". If one of those has succeeded, its call is in no doubt. It returns "" if the draft lists no tools.
+func (dec jobDecision) describeCalledTools(draft *statusDraft) string {
+	if len(draft.Tools) == 0 {
+		return ""
+	}
 	if expected := dec.calledExpectedTool(draft); expected != "" {
-		return expected
+		return expected + " may have run"
 	}
 
+	names := nameLastTools(draft.Tools)
+	last := len(names) - 1
+	hasSuccess := slices.ContainsFunc(draft.Tools, func(tool v1alpha1.ToolStatus) bool { return tool.Succeeded > 0 })
+
+	switch {
+	case !hasSuccess:
+		return strings.Join(names, " or ") + " may have run"
+	case last == 0:
+		return names[0] + " was called"
+	default:
+		return strings.Join(names[:last], ", ") + " and " + names[last] + " were called"
+	}
+}
+
+func nameLastTools(tools []v1alpha1.ToolStatus) []string {
 	var names []string
-	for _, tool := range draft.Tools[max(0, len(draft.Tools)-maxNamedTools):] {
+	for _, tool := range tools[max(0, len(tools)-maxNamedTools):] {
 		names = append(names, tool.Name)
 	}
-	if len(draft.Tools) > maxNamedTools {
-		names = append(names, "another tool")
+
+	if len(tools) > maxNamedTools {
+		names = append(names, "others")
 	}
-	return strings.Join(names, " or ")
+	return names
 }
 
 // calledExpectedTool returns the name of the first expected tool that the draft lists, or "" if there is none.

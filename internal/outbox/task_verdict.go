@@ -111,11 +111,13 @@ func (dec jobDecision) describeWork(draft *statusDraft, evidence *Evidence, repl
 		return tool.Name + " has succeeded"
 	}
 
-	name := dec.nameCalledTools(draft)
-	if name == "" && dec.expectsTools() {
-		name = dec.expectedTools()[0].Name
+	if called := dec.describeCalledTools(draft); called != "" {
+		return called
 	}
-	return cmp.Or(name, "a tool") + " may have run"
+	if dec.expectsTools() {
+		return dec.expectedTools()[0].Name + " may have run"
+	}
+	return "a tool may have run"
 }
 
 // checkNamesAfter returns why a tool's name alone is no evidence after the given replies, or "" if it is. A tool that

@@ -23,7 +23,7 @@ func TestATaskThatCompletesWithoutAnExpectation(t *testing.T) {
 			},
 			wantPhase:  v1alpha1.PhaseFailed,
 			wantReason: v1alpha1.ReasonApprovalRejected,
-			check:      hasSummary("rejected by reply no; pay may have run"),
+			check:      hasSummary("rejected by reply no; pay was called"),
 		},
 		"after a rejection doesn't deny work that the agent needn't report": {
 			given: func(w *world) {

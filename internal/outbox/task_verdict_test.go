@@ -140,7 +140,7 @@ func TestATaskThatFails(t *testing.T) {
 			},
 			wantPhase:   v1alpha1.PhaseFailed,
 			wantReason:  v1alpha1.ReasonFailedAfterWork,
-			wantMessage: []string{"pay may have run", "spec.retry doesn't apply once a tool may have run"},
+			wantMessage: []string{"pay was called", "spec.retry doesn't apply once a tool may have run"},
 		},
 		"after a tool isn't retried without an expectation either": {
 			given:      func(w *world) { w.FailWith(wholeHistory(paid(1)...)) },
@@ -213,15 +213,33 @@ func TestATaskThatFails(t *testing.T) {
 	})
 }
 
-func TestACanceledJobNamesTheToolsThatMayHaveRun(t *testing.T) {
-	w := newWorld(t)
-	w.BindTask(v1alpha1.TaskStateWorking)
-	w.Delegation.Spec.Cancel = true
+func TestACanceledJobNamesItsTools(t *testing.T) {
+	tests := map[string]struct {
+		tools []v1alpha1.ToolStatus
+		want  string
+	}{
+		"without doubting a call that has succeeded": {
+			tools: []v1alpha1.ToolStatus{{Name: "list", Succeeded: 1}, {Name: "look", Succeeded: 1}, {Name: "pay", InDoubt: 1}},
+			want:  "list, look and pay were called",
+		},
+		"with a doubt if none has succeeded": {
+			tools: []v1alpha1.ToolStatus{{Name: "look", Failed: 1}, {Name: "pay", InDoubt: 1}},
+			want:  "look or pay may have run",
+		},
+	}
 
-	w.PollEnd(v1alpha1.TaskStateCanceled, wholeHistory(v1alpha1.ToolStatus{Name: "look", Succeeded: 1}, paid(1)[0]))
-	w.Settle()
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.BindTask(v1alpha1.TaskStateWorking)
+			w.Delegation.Spec.Cancel = true
 
-	w.ExpectReason(v1alpha1.ReasonCanceled, "look or pay may have run")
+			w.PollEnd(v1alpha1.TaskStateCanceled, wholeHistory(tc.tools...))
+			w.Settle()
+
+			w.ExpectReason(v1alpha1.ReasonCanceled, tc.want)
+		})
+	}
 }
 
 func TestAJobThatHasFailedAfterItsWork(t *testing.T) {
