@@ -72,6 +72,11 @@ def next_turn(messages):
     order = order_in(text)
 
     tool_results = [m for m in later if m["role"] == "tool"]
+    if order and says(text, "in a loop"):
+        ledger.count(order, "asked")
+        return Turn(tool="ship", order=order)
+    if len(tool_results) == 1 and says(text, "ship and refund"):
+        return Turn("It has shipped late, so a refund is due.", tool="refund", order=order)
     if tool_results:
         return report_tool_result(text, order, text_of(tool_results[-1:]))
 

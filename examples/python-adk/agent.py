@@ -39,6 +39,9 @@ SHOP_URL = os.environ.get("SHOP_URL")
 DESCRIPTION = "Ships and refunds the orders of a shop."
 INSTRUCTIONS = "You work for a shop. Use your tools to ship and refund orders, and say what you did."
 
+# Stops a model that loops. ADK counts from zero again after each reply, and after a restart.
+MAX_LLM_CALLS = 50
+
 # With several connections to SQLite, a burst fails tasks with "database is locked".
 ONE_CONNECTION = {"pool_size": 1, "max_overflow": 0, "pool_timeout": None}
 
@@ -97,7 +100,8 @@ async def main() -> None:
         card.capabilities.extensions.append(REPORTED_WORK)
 
     # ADK's to_a2a builds such a server too, but hides the handler that resume_tasks needs.
-    handler = DefaultRequestHandler(Resumable(AppExecutor(app, sessions, files), tasks), tasks, card)
+    executor = AppExecutor(app, sessions, files, max_llm_calls=MAX_LLM_CALLS)
+    handler = DefaultRequestHandler(Resumable(executor, tasks), tasks, card)
     server = Starlette(
         routes=[*create_agent_card_routes(card), *create_jsonrpc_routes(handler, "/a2a")],
         lifespan=lambda _app: resume_tasks(handler, tasks),

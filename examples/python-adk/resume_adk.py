@@ -13,6 +13,7 @@ import json
 import logging
 from collections.abc import AsyncIterator
 from contextlib import aclosing
+from functools import partial
 
 from a2a.server.agent_execution import RequestContext
 from a2a.server.events import Event as TaskEvent
@@ -28,6 +29,7 @@ from google.adk.a2a.executor.config import A2aAgentExecutorConfig
 from google.adk.a2a.executor.interceptors.include_artifacts_in_a2a_event import (
     include_artifacts_in_a2a_event_interceptor,
 )
+from google.adk.agents.invocation_context import LlmCallsLimitExceededError
 from google.adk.apps import App
 from google.adk.artifacts import BaseArtifactService
 from google.adk.sessions import Session
@@ -35,7 +37,7 @@ from google.genai import types
 from google.protobuf.json_format import MessageToJson
 
 from resume import describe_error, tool_reports
-from resume_adk_calls import CallWatcher, Run, as_json, current_run, reports_all_work
+from resume_adk_calls import AT_CALL_LIMIT, CallWatcher, Run, as_json, current_run, reports_all_work
 from resume_adk_session import ResumableSessionService, open_calls, open_questions
 
 __all__ = ["AppExecutor", "ResumableSessionService", "reports_all_work"]
@@ -50,16 +52,24 @@ class AppExecutor(A2aAgentExecutor):
     """Serves a resumable app. Each file that a tool saves becomes an artifact of the task.
 
     `files` is needed only for such tools. It must survive a restart, because a resumed task sends its files again.
+    `max_llm_calls` is that of ADK's RunConfig, whose default applies without it. A task that exceeds it fails.
     """
 
-    def __init__(self, app: App, sessions: ResumableSessionService, files: BaseArtifactService | None = None) -> None:
+    def __init__(
+        self,
+        app: App,
+        sessions: ResumableSessionService,
+        files: BaseArtifactService | None = None,
+        *,
+        max_llm_calls: int | None = None,
+    ) -> None:
         if not (app.resumability_config and app.resumability_config.is_resumable):
             raise ValueError("The app would skip work after a reply. Set ResumabilityConfig(is_resumable=True).")
 
         runner = _ResumingRunner(app=app, session_service=sessions, artifact_service=files)
         runner.plugin_manager.plugins.insert(0, CallWatcher("call_watcher"))
         config = A2aAgentExecutorConfig(
-            request_converter=_tagged_request,
+            request_converter=partial(_run_request, max_llm_calls=max_llm_calls),
             a2a_part_converter=_model_part,
             event_converter=_task_events,
             execute_interceptors=[include_artifacts_in_a2a_event_interceptor],
@@ -91,10 +101,14 @@ def _has_result(task: Task) -> bool:
     return any(not artifact.name for artifact in task.artifacts)
 
 
-def _tagged_request(context: RequestContext, part_converter: A2APartToGenAIPartConverter) -> AgentRunRequest:
-    """Tags the run with its message. ADK copies the tag to each event that the message causes."""
+def _run_request(
+    context: RequestContext, part_converter: A2APartToGenAIPartConverter, *, max_llm_calls: int | None
+) -> AgentRunRequest:
+    """Limits the run, and tags it with its message. ADK copies the tag to each event that the message causes."""
     request = convert_a2a_request_to_agent_run_request(context, part_converter)
     request.run_config.custom_metadata[TAG] = f"{context.task_id}/{context.message.message_id}"
+    if max_llm_calls is not None:
+        request.run_config.max_llm_calls = max_llm_calls
     return request
 
 
@@ -126,7 +140,7 @@ class _ResumingRunner(Runner):
         except Exception as error:
             # ADK's executor would report only an id to search for in the log.
             logger.exception("The run in session %s failed", request["session_id"])
-            cause = run.failure or describe_error(error)
+            cause = run.failure or _describe(error)
             yield Event(author=self.agent.name, error_code=type(error).__name__, error_message=cause)
 
     async def _start_or_continue(self, run: Run, **request) -> AsyncIterator[Event]:
@@ -165,6 +179,11 @@ class _ResumingRunner(Runner):
         )
         tag = request["run_config"].custom_metadata[TAG]
         return session, [event for event in session.events if (event.custom_metadata or {}).get(TAG) == tag]
+
+
+def _describe(error: Exception) -> str:
+    """A sequential or parallel agent of ADK 2.17 raises at the limit of model calls without an event about it."""
+    return AT_CALL_LIMIT if isinstance(error, LlmCallsLimitExceededError) else describe_error(error)
 
 
 def _invocation(session: Session, stored: list[Event]) -> list[Event]:

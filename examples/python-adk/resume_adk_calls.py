@@ -18,6 +18,7 @@ from a2a.server.tasks import TaskUpdater
 from google.adk import Event
 from google.adk.agents import BaseAgent, InvocationContext, LlmAgent, LoopAgent, ParallelAgent, SequentialAgent
 from google.adk.agents.callback_context import CallbackContext
+from google.adk.agents.invocation_context import LlmCallsLimitExceededError
 from google.adk.apps import App
 from google.adk.plugins import BasePlugin
 from google.adk.tools import BaseTool, FunctionTool, LongRunningFunctionTool, ToolContext
@@ -31,6 +32,7 @@ from resume_adk_session import move_input_before_work
 AGENT_TYPES = (LlmAgent, SequentialAgent, ParallelAgent, LoopAgent)  # these have no code of their own
 STEPS = ("transfer_to_agent", "exit_loop", "set_model_response", "finish_task")  # ADK's tools without a side effect
 PLACEHOLDER = {"error": "This tool call requires confirmation, please approve or reject."}  # in ADK's words
+AT_CALL_LIMIT = "The agent stopped at its limit of model calls. Look for a loop, or raise max_llm_calls."
 
 logger = logging.getLogger(__name__)
 
@@ -137,6 +139,8 @@ def _abnormal_stop(event: Event) -> str | None:
         return f"The model stopped early, with the reason {event.finish_reason.name}. Check the request."
     if event.error_code in BlockedReason.__members__:
         return f"The model refused the request, with the reason {event.error_code}. Check the request."
+    if event.error_code == LlmCallsLimitExceededError.__name__:
+        return AT_CALL_LIMIT
     return None
 
 

@@ -38,6 +38,10 @@ SHOP_URL = os.environ.get("SHOP_URL")
 DESCRIPTION = "Ships and refunds the orders of a shop."
 INSTRUCTIONS = "You work for a shop. Use your tools to ship and refund orders, and say what you did."
 
+# Stops a model that loops, after 50 calls: each takes a step for the model, one for the middleware and one for the
+# tools. LangGraph counts from zero again after each reply, and after a restart.
+RECURSION_LIMIT = 150
+
 # With several connections to SQLite, a burst fails tasks with "database is locked".
 ONE_CONNECTION = {"pool_size": 1, "max_overflow": 0, "pool_timeout": None}
 
@@ -95,7 +99,7 @@ async def main() -> None:
             system_prompt=INSTRUCTIONS,
             middleware=[HumanInTheLoopMiddleware(interrupt_on={"refund": True})],
             checkpointer=checkpointer,
-        )
+        ).with_config(recursion_limit=RECURSION_LIMIT)
         if reports_all_work(graph):
             card.capabilities.extensions.append(REPORTED_WORK)
 

@@ -117,6 +117,7 @@ class Server:
     """The adapter around an agent, with one task. `build` gets the tool `pay`."""
 
     def __init__(self, test, build, *, marked=False, gated=False, crashes=False, result=None):
+        self.max_llm_calls = None
         self.payments = 0
         self.reported_first = True
         self.crashed = asyncio.Event()
@@ -187,7 +188,8 @@ class Server:
         tasks = copy.copy(self.tasks)
         tasks.save = save_unless_crashed
 
-        handler = DefaultRequestHandler(Resumable(Executor(self.app, self.sessions), tasks), tasks, AgentCard())
+        executor = Executor(self.app, self.sessions, max_llm_calls=self.max_llm_calls)
+        handler = DefaultRequestHandler(Resumable(executor, tasks), tasks, AgentCard())
         await asyncio.wait_for(handler.on_message_send(SendMessageRequest(message=message), CALLER), 60)
 
     async def reply(self, **response):
@@ -219,6 +221,68 @@ class Case(unittest.IsolatedAsyncioTestCase):
         state, message, paid = server.outcome
         self.assertEqual((state, paid), ("FAILED", payments), message)
         self.assertIn(cause, message)
+
+
+def looping_clerk(tool, **options):
+    return agent("clerk", ("pay", {}), tools=[tool], **options)
+
+
+class LimitTest(Case):
+    def serve(self, build, **options):
+        server = Server(self, build, **options)
+        server.max_llm_calls = 3
+        return server
+
+    async def test_a_loop_fails_the_task_at_the_limit(self):
+        shapes = {
+            "one agent": looping_clerk,
+            "agent node": lambda tool: Workflow(name="flow", edges=[("START", looping_clerk(tool))]),
+        }
+        for name, build in shapes.items():
+            with self.subTest(name):
+                server = self.serve(build)
+
+                await server.send()
+
+                self.assert_failed(server, "limit of model calls", payments=3)
+
+    async def test_a_sub_agent_shares_the_count_of_its_supervisor(self):
+        shapes = {
+            "single turn": lambda tool: boss(sub_agents=[looping_clerk(tool, mode="single_turn")]),
+            "task": lambda tool: boss(sub_agents=[looping_clerk(tool, mode="task")]),
+            "sequence": lambda tool: SequentialAgent(name="steps", sub_agents=[agent("a", "Go."), looping_clerk(tool)]),
+            "parallel": lambda tool: ParallelAgent(name="both", sub_agents=[agent("a", "Go."), looping_clerk(tool)]),
+        }
+        for name, build in shapes.items():
+            with self.subTest(name):
+                server = self.serve(build)
+
+                await server.send()
+
+                self.assert_failed(server, "limit of model calls", payments=2)
+
+    async def test_an_agent_tool_has_its_own_count_and_fails_the_task(self):
+        server = self.serve(lambda tool: boss(tools=[AgentTool(looping_clerk(tool))]))
+
+        await server.send()
+
+        self.assert_failed(server, "limit of model calls", payments=3)
+
+    async def test_a_reply_restarts_the_count(self):
+        server = self.serve(looping_clerk, gated=True)
+        await server.send()
+
+        for _ in range(4):
+            await server.reply(confirmed=True)
+
+        self.assertEqual(server.outcome, ("INPUT_REQUIRED", "", 4))
+
+    async def test_a_crash_restarts_the_count(self):
+        server = self.serve(looping_clerk, marked=True, crashes=True)
+
+        await server.send()
+
+        self.assert_failed(server, "limit of model calls", payments=2 + 3)  # the interrupted call runs twice
 
 
 class SubAgentTest(Case):

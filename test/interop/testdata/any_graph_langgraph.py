@@ -308,6 +308,31 @@ class EndingTest(AdapterTest):
 
         self.assert_ends("FAILED", "recursion limit")
 
+    async def test_a_reply_restarts_the_count_of_steps(self):
+        model = self.model(calls("pay"), calls("pay"), calls("pay"), says("Paid."))
+        agent = create_agent(model, [self.pay], middleware=[HumanInTheLoopMiddleware({"pay": True})])
+        await self.start(agent.with_config(recursion_limit=6))
+
+        for _ in range(3):
+            await self.reply("approve")
+
+        self.assert_ends("COMPLETED")
+
+    async def test_a_sub_agent_does_not_inherit_the_recursion_limit(self):
+        sub_agent = create_agent(self.model(*[calls("pay") for _ in range(5)], says("Paid.")), [self.pay])
+
+        await self.start(self.supervisor(sub_agent).with_config(recursion_limit=4))
+
+        self.assert_ends("COMPLETED")
+        self.assertEqual(self.payments, 5)
+
+    async def test_a_task_fails_at_the_recursion_limit_of_a_sub_agent(self):
+        sub_agent = create_agent(self.model(calls("pay"), calls("pay")), [self.pay])
+
+        await self.start(self.supervisor(sub_agent.with_config(recursion_limit=2)))
+
+        self.assert_ends("FAILED", "recursion limit")
+
     async def test_a_task_fails_if_middleware_gives_up(self):
         limits = [ModelCallLimitMiddleware(run_limit=1), ToolCallLimitMiddleware(run_limit=1, exit_behavior="end")]
         for limit in limits:
