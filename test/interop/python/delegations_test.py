@@ -14,6 +14,7 @@ import json
 import os
 import subprocess
 import unittest
+from datetime import UTC, datetime, timedelta, timezone
 from unittest import mock
 from urllib.parse import urlsplit
 from urllib.request import urlopen
@@ -45,6 +46,14 @@ def create_job_without_store(name, script):
         "spec": spec,
     }
     kubectl_as_admin("create", "--filename=-", stdin=json.dumps(job))
+
+
+def field_of(job, path):
+    return kubectl_as_admin("get", "delegation", job, f"-ojsonpath={{{path}}}")
+
+
+def reason_of(job):
+    return field_of(job, '.status.conditions[?(@.type=="Ready")].reason')
 
 
 def config_map_ref(job, artifact):
@@ -233,6 +242,65 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
 
         await self.assert_unsuccessful("MessageIDInUse", self.jobs.result(job))
 
+    async def test_a_wait_continues_until_the_start_time(self):
+        job = await self.jobs.submit(
+            "later", "clerk", "Ship order 30", not_before=datetime.now(UTC) + timedelta(days=1)
+        )
+        await eventually(lambda: reason_of(job) == "WaitingForStart")
+
+        with self.assertRaises(TimeoutError):
+            await asyncio.wait_for(self.jobs.wait(job), 2)
+        self.assertEqual(count(30, "shipped"), 0)
+
+        kubectl_as_admin("patch", "delegation", job, "--type=merge", '-p{"spec":{"notBefore":null}}')
+        self.assertEqual(await self.jobs.wait(job), "Completed")
+
+    async def test_a_job_keeps_its_first_start_time(self):
+        start = datetime(2099, 1, 3, 2, tzinfo=timezone(timedelta(hours=1)))
+        job = await self.jobs.submit("saturday", "clerk", "Hello", not_before=start)
+
+        with self.assertLogs("delegations", "WARNING"):
+            await self.jobs.submit("saturday", "clerk", "Hello", not_before=start + timedelta(days=7))
+
+        self.assertEqual(field_of(job, ".spec.notBefore"), "2099-01-03T01:00:00Z")
+
+    async def test_a_job_does_not_start_after_its_window(self):
+        job = await self.jobs.submit("missed", "clerk", "Ship order 31", not_after=datetime(2020, 1, 1, tzinfo=UTC))
+
+        self.assertEqual(await self.jobs.wait(job), "Undelivered")
+        self.assertEqual(count(31, "shipped"), 0)
+
+    async def test_a_time_needs_a_zone(self):
+        with self.assertRaisesRegex(ValueError, "no time zone"):
+            await self.jobs.submit("naive", "clerk", "Hello", not_before=datetime(2099, 1, 3))
+
+    async def test_a_job_gets_the_results_of_a_batch_with_a_tolerated_failure(self):
+        batch = [await self.jobs.submit(f"tolerated/{text}", "clerk", text) for text in ("Ship order 32", "Fail")]
+
+        job = await self.jobs.submit("tolerated", "clerk", "Pretend to ship it", results_of=batch, max_failed=1)
+
+        # Only the batch's results name the order.
+        self.assertEqual(await self.jobs.result(job), "Order 32 is shipped.")
+
+    async def test_a_wait_ends_if_too_many_jobs_of_a_batch_have_failed(self):
+        batch = [await self.jobs.submit(f"stalled/{text}", "clerk", text) for text in ("Hello", "Fail")]
+
+        job = await self.jobs.submit("stalled", "clerk", "Summarize", results_of=batch)
+
+        self.assertEqual(await asyncio.wait_for(self.jobs.wait(job), PATIENCE_SECONDS), "Pending")
+        self.assertEqual(reason_of(job), "DependencyFailed")
+
+    async def test_a_key_is_refused_only_for_another_batch(self):
+        job = await self.jobs.submit("batch", "clerk", "Summarize", results_of=["a", "b"])
+
+        self.assertEqual(await self.jobs.submit("batch", "clerk", "Summarize", results_of=["a", "b"]), job)
+        with self.assertRaises(KeyInUse):
+            await self.jobs.submit("batch", "clerk", "Summarize", results_of=["a", "c"])
+
+    async def test_max_failed_needs_a_batch(self):
+        with self.assertRaisesRegex(ValueError, "results_of"):
+            await self.jobs.submit("no-batch", "clerk", "Summarize", max_failed=1)
+
     async def test_a_deleted_job_is_not_found(self):
         question = await self.ask("gone ask=Pay?", agent="scripted")
 
@@ -306,6 +374,12 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         await self.jobs.wait(job)
 
         self.assertEqual((await self.question_of(job)).request_metadata, {"customer": "c-1"})
+
+    async def test_a_question_has_its_grounds(self):
+        question = await self.ask("Ship and refund order 33")
+
+        self.assertEqual(question.tools, [{"name": "ship", "succeeded": 1}])
+        self.assertEqual(question.state_message, "It has shipped late, so a refund is due.")
 
     async def test_a_forged_question_has_no_text(self):
         question = await self.ask("forged ask=" + "why" * 2000, agent="scripted")
