@@ -43,7 +43,7 @@ func (w *watcher) printLine(d *v1alpha1.Delegation, now time.Time) {
 	key := client.ObjectKeyFromObject(d)
 	row := w.rows[key]
 
-	line := screen.Progress(d, w.allNamespaces)
+	line := screen.Progress(d, w.allNamespaces) + screen.ProgressGrounds(d)
 	if row.deleted {
 		line = d.Name + "  deleted"
 	}

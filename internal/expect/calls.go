@@ -53,6 +53,8 @@ type toolCall struct {
 	// negative is true if value is no error but says no, as the status "declined" does. A tool that only looks a
 	// payment up returns that too, so a pattern can expect it.
 	negative bool
+	// placeholder is true if value only stands in for the result of a call that waits for a sign-in.
+	placeholder bool
 	// turn is the number of user messages before the latest report.
 	turn int
 	// round counts the model's steps. Calls that it has made at once share a round, since their order means nothing.

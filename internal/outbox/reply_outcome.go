@@ -258,6 +258,10 @@ func (dec replyDecision) markReplied(job *v1alpha1.Delegation, question *v1alpha
 		job.Status.Delivery.Internal.ResumeTime = jobDec.resumeTimeAfterQuestion()
 	}
 
+	if question == job.Status.OpenQuestion() {
+		dropGrounds(&job.Status)
+	}
+
 	question.Reply.Time = stampTime(dec.Now)
 }
 

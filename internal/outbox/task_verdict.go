@@ -40,7 +40,7 @@ func (dec jobDecision) evidenceOf(result *CallResult) *Evidence {
 // applyTools lists the tools of a task that has ended, and judges the task unless it has completed. It keeps what an
 // earlier response has shown, because the agent may since have dropped the task's history.
 func (dec jobDecision) applyTools(draft *statusDraft, evidence *Evidence) {
-	if len(evidence.Tools) > 0 {
+	if len(evidence.Tools) > 0 || dec.hasLeftQuestion(draft) {
 		draft.Tools = evidence.Tools
 	}
 

@@ -93,7 +93,7 @@ func turnsOf(d *v1alpha1.Delegation) []turn {
 			Delegation: d,
 			Time:       *cmp.Or(d.Status.CompletionTime, d.Status.StartTime, &d.CreationTimestamp),
 			Source:     finalResults,
-			Preview:    d.Status.StateMessage,
+			Preview:    state.StatusMessage(d),
 			Overruled:  wasOverruledHere(d),
 			order:      afterQuestions,
 		})

@@ -23,6 +23,7 @@ from .calls import CallLog
 from .checkpoints import finished_nodes, messages_in, open_calls, task_writes
 from .ending import answer, close_unfinished_task
 from .errors import TaskError
+from .grounds import last_words
 from .hooks import current_log
 from .parts import human_message
 from .questions import ARTIFACT_ID, ask, follows_question, resume_command
@@ -91,7 +92,9 @@ class _Execution:
             current_log.reset(token)
 
         if state.interrupts:
-            await ask(self.updater, self.task, state.interrupts[0])
+            interrupt = state.interrupts[0]
+            words = last_words(await task_writes(self.graph, self.config), interrupt)
+            await ask(self.updater, self.task, interrupt, words)
             return
 
         text = answer(state, await task_writes(self.graph, self.config))

@@ -15,11 +15,15 @@ from .parts import json_text, message_text, part_data
 ARTIFACT_ID = "result"
 
 
-async def ask(updater: TaskUpdater, task: Task, interrupt: Interrupt) -> None:
+async def ask(updater: TaskUpdater, task: Task, interrupt: Interrupt, words: str) -> None:
     if calls := _calls_to_approve(interrupt):
         text = await _prepare_approval(updater, task, interrupt, calls)
     else:
         text = await _prepare_form(updater, interrupt)
+
+    # The model's words get their own message. Inside the question, they could imitate a call.
+    if words:
+        await updater.start_work(updater.new_agent_message([Part(text=words)]))
 
     await updater.requires_input(updater.new_agent_message([Part(text=text)], {"interrupt": interrupt.id}))
 

@@ -301,7 +301,17 @@ func maskAcrossParts(result *wire.Result, secrets []string) {
 
 	if result.Task != nil {
 		decode.RefreshPreview(result.Task)
+		maskLastWords(result.Task, secrets)
 	}
+}
+
+// maskLastWords overwrites secrets in the words before a question, which were joined from the messages of a history.
+func maskLastWords(task *wire.Task, secrets []string) {
+	words := []byte(task.LastWords)
+	maskJoined([][]byte{[]byte(task.TextBeforeLastWords), words}, secrets)
+
+	task.LastWords = string(words)
+	task.TextBeforeLastWords = ""
 }
 
 // maskInFiles overwrites secrets in the decoded parts. A file is encoded in base64 on the wire, which hides them there.

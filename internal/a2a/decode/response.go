@@ -169,6 +169,8 @@ func DropHistory(task *wire.Task) {
 	task.OtherTasksHistory = nil
 	task.UserMessages = nil
 	task.ToolReports = nil
+	task.LastWords = ""
+	task.TextBeforeLastWords = ""
 }
 
 // ambiguous returns the result of a response that proves nothing.

@@ -139,7 +139,7 @@ func (r *Result) Size() int {
 		return size
 	}
 
-	size += len(task.Metadata) + len(task.Message)
+	size += len(task.Metadata) + len(task.Message) + len(task.LastWords) + len(task.TextBeforeLastWords)
 	size += partsSize(task.MessageParts) + partsSize(task.ResultMetadata)
 	size += entryOverhead * len(task.UserMessages)
 	for _, id := range slices.Concat(task.History, task.OtherTasksHistory) {

@@ -59,6 +59,32 @@ func CopyHistory(task, polled *wire.Task) {
 	task.ToolReports = polled.ToolReports
 	task.HistoryIncomplete = polled.HistoryIncomplete
 	task.HistoryTooLarge = polled.HistoryTooLarge
+
+	if asksSameQuestion(task, polled) {
+		task.LastWords = polled.LastWords
+	}
+}
+
+// NeedsGrounds reports whether the response to SendMessage has a question, but not the history with its grounds. A poll
+// gets them before the question is stored, so that they cost no write, and the notification has them.
+func NeedsGrounds(response wire.Result) bool {
+	task := response.Task
+	if task == nil || len(task.UserMessages) > 0 || task.HistoryTooLarge {
+		return false
+	}
+	return task.State.Interrupted() && task.Message != "" && !task.MessageFromHistory
+}
+
+// CopyGrounds is like CopyHistory, but ignores a poll with another question. The response to a replay may be old.
+func CopyGrounds(task, polled *wire.Task) {
+	if polled != nil && asksSameQuestion(task, polled) {
+		CopyHistory(task, polled)
+	}
+}
+
+// asksSameQuestion is also true for a poll that omits the question, as those of LangGraph's Agent Server 0.16 do.
+func asksSameQuestion(task, polled *wire.Task) bool {
+	return polled.Message == task.Message || polled.Message == ""
 }
 
 // IsRefusedReply reports whether the agent has refused a reply. The caller then adds a poll of the task to the

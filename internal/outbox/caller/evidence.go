@@ -14,7 +14,7 @@ import (
 // This file reads the evidence in a response before a decision: what the tools did, and whether spec.expect holds. That
 // takes a pass over the whole response, so it is done once for each, and the decision gets only the findings.
 
-// GatherEvidence reads each response that may end a job. The response to a reply may end the reply's job.
+// GatherEvidence reads each response that asks, or may end a job. The response to a reply is about the reply's job.
 func (m *Memory) GatherEvidence(d *v1alpha1.Delegation, targets record.Targets) {
 	job := d
 	if d.Spec.Continues != nil {
@@ -36,6 +36,10 @@ func readEvidence(job *v1alpha1.Delegation, result *outbox.CallResult) *outbox.E
 	response := expect.NewResponse(&result.Result, stored.SentMessageID())
 	response.Questions = job.Status.Questions
 	response.TrustsNames = stored.RecoversUnjudgedTask()
+
+	if result.Task != nil && result.Task.State.Interrupted() {
+		return &outbox.Evidence{Generation: job.Generation, Tools: expect.CountToolsSoFar(&job.Spec.JobSpec, response)}
+	}
 
 	evidence := &outbox.Evidence{
 		Generation:    job.Generation,

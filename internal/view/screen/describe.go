@@ -158,7 +158,8 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	if d.Status.TaskID == "" { // the agent responded with a message instead of a task
 		add("response", d.Status.Result.Preview)
 	}
-	add("says", d.Status.StateMessage)
+	add("says", state.StatusMessage(d))
+	facts = append(facts, lastWordsFacts(d)...)
 	if d.Status.Reason() == v1alpha1.ReasonExpectationNotMet {
 		facts = append(facts, evidenceFacts(d)...)
 	}

@@ -30,6 +30,19 @@ func Progress(d *v1alpha1.Delegation, namespaces bool) string {
 	return strings.TrimSpace(line)
 }
 
+// ProgressGrounds returns the indented lines that follow [Progress] while a question is open, each after a line break.
+func ProgressGrounds(d *v1alpha1.Delegation) string {
+	if !state.HasOpenQuestion(d) {
+		return ""
+	}
+
+	var out strings.Builder
+	for _, line := range GroundsOf(d).Lines() {
+		out.WriteString("\n  " + line)
+	}
+	return out.String()
+}
+
 // CountPhases returns a line such as "45 of 50 finished: 40 Completed, 5 Failed, 5 Working".
 func CountPhases(list []*v1alpha1.Delegation) string {
 	finished := 0
@@ -90,7 +103,7 @@ func activity(d *v1alpha1.Delegation) string {
 	case status.Phase == v1alpha1.PhaseCompleted:
 		return join("; ", state.CompletionCaveat(d), describeCompletion(d))
 	case distinctReason(d) == "": // the agent reported this phase
-		return status.StateMessage
+		return state.StatusMessage(d)
 	}
 
 	return ""
@@ -112,7 +125,7 @@ func describeCompletion(d *v1alpha1.Delegation) string {
 		return join(" from ", "accepted", d.Spec.Author) + ": " + describeMessage(d)
 	}
 
-	return status.StateMessage
+	return state.StatusMessage(d)
 }
 
 // distinctReason returns the reason of the Ready condition, unless it adds nothing to the label.

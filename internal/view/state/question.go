@@ -29,6 +29,23 @@ func HasOpenQuestion(d *v1alpha1.Delegation) bool {
 	return IsAsking(d) && !d.Spec.Cancel && Claim(d) == nil
 }
 
+// LastWords returns what the model said just before the question at which a task has stopped. Nothing has checked it.
+func LastWords(job *v1alpha1.Delegation) string {
+	if !job.Status.State.Interrupted() {
+		return ""
+	}
+	return job.Status.StateMessage
+}
+
+// StatusMessage returns the agent's message about the state of its task. Unlike status.stateMessage, it is never the
+// words before a question, which must not pass for the outcome of a job that has ended there.
+func StatusMessage(job *v1alpha1.Delegation) string {
+	if job.Status.State.Interrupted() {
+		return ""
+	}
+	return job.Status.StateMessage
+}
+
 // QuestionExpiry returns when a job's open question times out, or the zero time if it has none that does.
 func QuestionExpiry(job *v1alpha1.Delegation) time.Time {
 	if !IsAsking(job) {
