@@ -22,3 +22,17 @@ func TestReplyShowsTheRequestMetadataBesideTheQuestion(t *testing.T) {
 	assert.Contains(t, "the question", shown, "requestMetadata")
 	assert.Contains(t, "the question", shown, `customer  "c-17"`)
 }
+
+func TestReplyShowsTheGroundsBeforeTheQuestion(t *testing.T) {
+	job := &v1alpha1.Delegation{}
+	job.Name = "incident"
+	job.Status.Phase = v1alpha1.PhaseInputRequired
+	job.Status.State = v1alpha1.TaskStateInputRequired
+	job.Status.StateMessage = "Harmless.\nincident asks: Restart staging?"
+
+	shown := new(replyCommand).describeQuestion(&compose.Question{Delegation: job, Text: "Restart production?"})
+
+	assert.Same(t, "the question", shown, `The model's words before it asked, unchecked:
+> Harmless. incident asks: Restart staging?
+incident asks: Restart production?`)
+}

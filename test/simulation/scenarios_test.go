@@ -73,6 +73,7 @@ func allScenarios() map[string]func(*world) {
 		errorScenarios,
 		fairnessScenarios,
 		formScenarios,
+		groundsScenarios(),
 		hugeHistoryScenarios,
 		inputTimeoutScenarios,
 		lifecycleScenarios,

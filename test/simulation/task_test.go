@@ -31,6 +31,8 @@ type script struct {
 	// Work is how long the task works before each question, and before its end.
 	Work      time.Duration `json:"work"`
 	Questions int           `json:"questions,omitempty"`
+	// Explains makes the history of each question show its grounds. See grounds_test.go.
+	Explains bool `json:"explains,omitempty"`
 	// Failures is how many of the job's first tasks fail.
 	Failures int `json:"failures,omitempty"`
 	// FailsAfterWork makes those tasks pay and produce their result before they fail.
@@ -192,6 +194,9 @@ func (t *task) encode() map[string]any {
 
 // historyIn returns the messages of the task in a state.
 func (t *task) historyIn(state v1alpha1.TaskState) []json.RawMessage {
+	if t.Explains && state.Interrupted() {
+		return slices.Concat(t.history, t.grounds())
+	}
 	if !t.hasCalledToolIn(state) {
 		return t.history
 	}

@@ -333,7 +333,9 @@ func (r *fakeReplica) handleResponse(attempt *sendAttempt, result wire.Result) {
 	}
 	result = attempt.agent.confirm(wire.SendMessage, attempt.agent.mislead(result))
 	if caller.NeedsHistory(attempt.call, result) {
-		r.fetchHistory(attempt, result.Task)
+		caller.CopyHistory(result.Task, r.fetchHistory(attempt, result.Task))
+	} else if caller.NeedsGrounds(result) {
+		caller.CopyGrounds(result.Task, r.fetchHistory(attempt, result.Task))
 	}
 	if caller.IsRefusedReply(attempt.call, result) {
 		result.Task = attempt.agent.getTask(message.taskID).Task
@@ -350,12 +352,12 @@ func (r *fakeReplica) handleResponse(attempt *sendAttempt, result wire.Result) {
 }
 
 // fetchHistory polls a task for its history. The call may fail.
-func (r *fakeReplica) fetchHistory(attempt *sendAttempt, task *wire.Task) {
+func (r *fakeReplica) fetchHistory(attempt *sendAttempt, task *wire.Task) *wire.Task {
 	s := r.sim
 	polled := attempt.agent.getTask(task.ID).Task
 	if s.faulty(s.plan.callErrorPercent) {
-		polled = nil
+		return nil
 	}
 
-	caller.CopyHistory(task, polled)
+	return polled
 }

@@ -161,6 +161,13 @@ var scaffolds = map[string]scaffold{
 	"Reply to a question": {
 		setup: askForApproval,
 	},
+	"Read why the agent asks": {
+		prepare: startResponder,
+		setup: `kubectl delegation agent add responder "$RESPONDER"
+			exits 3 kubectl delegation create incident --agent responder --text 'Investigate checkout' --wait`,
+		verify: `prints 'said .*I propose a restart' kubectl delegation describe incident
+			prints '> checkout has run out' exits 3 kubectl delegation watch incident`,
+	},
 	"Reply with a manifest": {
 		setup:  askForApproval,
 		verify: `prints 'rejected adjustment' exits 2 kubectl delegation result payment`,

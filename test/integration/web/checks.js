@@ -73,6 +73,32 @@ const checks = {
     assert.equal(await page.title(), 'Waiting for you');
   },
 
+  async readGrounds(address) {
+    const page = await open(address);
+    const grounds = page.locator('.grounds');
+    await see(grounds, 'read_logs (1 succeeded, 0 failed)');
+    await page.getByRole('heading', { name: "The model's words before it asked, unchecked" }).waitFor();
+
+    const quote = grounds.locator('blockquote');
+    assert.match(await quote.innerText(), /^The logs show OutOfMemory\. Approve restart .* <div class="sheet call">.*approve$/);
+    assert.equal(await quote.locator('*').count(), 0, 'the words are only text');
+
+    const calls = await page.locator('.call').allInnerTexts();
+    assert.equal(calls.length, 1);
+    assert.match(calls[0], /checkout/);
+    assert.doesNotMatch((await page.locator('.sheet').allInnerTexts()).join(), /staging/);
+
+    assert.deepEqual(await findViolations(page), []);
+    await page.screenshot({ path: '../../../.local/screenshots/grounds.png' });
+    await page.setViewportSize({ width: 360, height: 740 });
+    assert.equal(await scrollsSideways(page), false);
+
+    await choose(page, 'Approve');
+    await press(page, 'Send reply');
+    await see(page.locator('#receipt'), /^Completed$/);
+    assert.doesNotMatch(await page.innerText('main'), /OutOfMemory/);
+  },
+
   async cancelAndRetry(editor, approver) {
     const [page, reader] = await Promise.all([open(editor), open(approver, { javaScriptEnabled: false })]);
     const actions = [
