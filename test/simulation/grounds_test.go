@@ -88,7 +88,7 @@ func groundsScenarios() map[string]func(*world) {
 			w.askWithGrounds(traits{}, func(s *v1alpha1.DelegationSpec) { s.Output.Store = store })
 			time.Sleep(10 * time.Minute)
 			w.expectTools("pay", readOnce)
-			w.answerQuestionOf("pay")
+			w.answerForm("approval", replyTo(w.get(books, "pay").Status.Question))
 			w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 
 			leaks := slices.Concat(w.findInCluster(diagnosis), w.findEvents(diagnosis), log.find(diagnosis))
