@@ -32,13 +32,15 @@ func (s *settlement) requireGroundsOfBothRefunds() {
 	s.t.Helper()
 	shipped := v1alpha1.ToolStatus{Name: "ship", Succeeded: 1}
 
-	first := s.AwaitQuestion("settle", 1).Status
+	s.AwaitQuestion("settle", 1)
+	first := s.Get("settle").Status
 	assert.Same(s.t, "the first words", first.StateMessage, "This is step 2.")
 	assert.Omits(s.t, "the first question", first.Question, "step")
 	assert.Equal(s.t, "the first tools", first.Tools, []v1alpha1.ToolStatus{shipped})
 	s.reply("desk", "approve")
 
-	second := s.AwaitQuestion("settle", 2).Status
+	s.AwaitQuestion("settle", 2)
+	second := s.Get("settle").Status
 	assert.Same(s.t, "the second words", second.StateMessage, "")
 	assert.Equal(s.t, "the second tools", second.Tools, []v1alpha1.ToolStatus{shipped, {Name: "refund", Succeeded: 1}})
 	s.reply("sofa", "reject")

@@ -267,6 +267,7 @@ func (a *fakeAgent) response(acceptance *acceptedMessage) wire.Result {
 	if a.plan.respondsWithoutHistory {
 		task.History = nil
 		task.UserMessages = nil
+		task.LastWords = ""
 		task.ToolReports = nil
 	}
 	if acceptance.artifactID != "" {

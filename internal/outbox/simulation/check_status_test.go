@@ -29,6 +29,7 @@ func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 	s.checkFailureAfterWork(old, next)
 	s.checkRetryNeedsForce(next)
 	s.checkWayOut(next)
+	s.checkGrounds(next)
 	s.checkClass(next)
 	s.checkSucceeded(next)
 	s.checkDeadlinePause(old, next)

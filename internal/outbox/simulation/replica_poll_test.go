@@ -45,6 +45,9 @@ func (p *pollTimer) wouldChange(status *v1alpha1.DelegationStatus) bool {
 	phase, reason := usualStatus(status.State)
 	hasOtherReason := status.Delivery.Cancellation == "" && status.Reason() != reason
 	recorded := polledStatus{state: status.State, message: status.StateMessage + status.Question}
+	if status.State.Interrupted() {
+		recorded.message = status.Question // the words before it are no part of the task's message
+	}
 
 	return hasOtherReason || status.Phase != phase || p.lastSeen != recorded
 }

@@ -300,6 +300,9 @@ func (t *fakeTask) snapshot(asOf time.Duration) *wire.Task {
 				task.UserMessages = append(task.UserMessages, message)
 			}
 		}
+		if status.questionNumber > 0 {
+			task.LastWords = groundsPrefix + status.message
+		}
 	}
 
 	task.UnreliableCompletion = t.agent.sim.completesUnreliably() && status.state == v1alpha1.TaskStateCompleted

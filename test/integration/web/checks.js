@@ -75,6 +75,7 @@ const checks = {
 
   async readGrounds(address) {
     const page = await open(address);
+    await page.visit('inbox/mine');
     const grounds = page.locator('.grounds');
     await see(grounds, 'read_logs (1 succeeded, 0 failed)');
     await page.getByRole('heading', { name: "The model's words before it asked, unchecked" }).waitFor();
