@@ -94,7 +94,8 @@ func TestNoToolsSoFarAfterARejectionThatTheHistoryHides(t *testing.T) {
 // readQuestion decodes a task that asks. Its history has the job's message, and then the given ones.
 func readQuestion(taskID, question string, messages ...string) expect.Response {
 	messages = slices.Concat([]string{`{"role":"user","messageId":"m-1","parts":["Go"]}`}, messages)
-	task := fmt.Sprintf(`{"id":%q,"contextId":"c","status":{"state":"input-required","message":%s},%s}`, taskID, question, history(messages...))
+	status := `{"state":"input-required","message":` + question + `}`
+	task := fmt.Sprintf(`{"id":%q,"contextId":"c","status":%s,%s}`, taskID, status, history(messages...))
 
 	result := decode.TaskResult(gjson.Parse(task), "")
 	return expect.NewResponse(&result, "m-1")

@@ -30,6 +30,11 @@ func TestStoredQuestionDigests(t *testing.T) {
 		"data":          {parts: `{"data":{"to":"ACME","sum":1}}`, want: "eafd7298270d1143"},
 		"a signed link": {parts: `{"url":"https://example.com/a.pdf?s=1","filename":"a.pdf"}`, want: "d84b7d3b5fc480ae"},
 		"an artifact":   {members: `,"artifacts":[{"artifactId":"a-1","parts":[{"text":"Pay?"}]}]`, want: "cc4668ce7d0b6cad"},
+		"a text after the model's words": {
+			parts:   `{"text":"Pay?"}`,
+			members: `,"history":[{"messageId":"m-0","role":"ROLE_AGENT","parts":[{"text":"It is due."}]}]`,
+			want:    "e28836fb9021f4fb",
+		},
 		"a text in a history": {
 			members: `,"history":[{"messageId":"m-0","role":"ROLE_AGENT","parts":[{"text":"Go?"}]}]`,
 			want:    "f4df9a33bf105d9e",

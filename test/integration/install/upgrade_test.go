@@ -134,6 +134,12 @@ func expectWhole(t *testing.T, stored, d *v1alpha1.Delegation) {
 	want.SafeToRepeat = d.Spec.SafeToRepeat // the stories show the effect of onUnknown
 	assert.Equal(t, "the spec of "+d.Name, &d.Spec, want)
 
+	// A reply may have been written before the upgrade.
+	isSameTask := stored.UID == d.UID && stored.Status.TaskID == d.Status.TaskID
+	if isSameTask && len(stored.Status.Questions) > 0 && len(d.Status.Questions) > 0 {
+		assert.Same(t, "the digest of "+d.Name, d.Status.Questions[0].Digest, stored.Status.Questions[0].Digest)
+	}
+
 	if stored.Status.Phase.Finished() && stored.UID == d.UID {
 		assert.Equal(t, "the results of "+d.Name, d.Status.Results, stored.Status.Results)
 		assert.Equal(t, "the questions of "+d.Name, d.Status.Questions, stored.Status.Questions)
