@@ -409,11 +409,12 @@ func (b *batch) build(tb testing.TB) (string, record.Report) {
 		return built.Request.Message.Parts[0].Text(), record.Report{}
 	}
 
-	problem := explainBuildError(err)
-	if problem == nil {
-		tb.Fatal(err)
+	if problem := explainBuildError(err); problem != nil {
+		return "", *problem
 	}
-	return "", *problem
+
+	tb.Fatal(err)
+	return "", record.Report{}
 }
 
 func (b *batch) getCached(_ context.Context, key client.ObjectKey, o client.Object) error {
