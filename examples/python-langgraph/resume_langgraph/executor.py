@@ -164,7 +164,8 @@ class _Execution:
                 async for _namespace, node in events:
                     self.log.report_node_output(node["id"], messages_in(node.get("result", {}).get("messages")))
         except GraphRecursionError as error:
-            raise TaskError("The graph stopped at its recursion limit. Look for a loop, or raise the limit.") from error
+            cause = "The graph stopped at its recursion limit. Look for a loop, or raise recursion_limit."
+            raise TaskError(cause) from error
 
         await self.log.end_run()
         return await self.graph.aget_state(self.config)
