@@ -4,6 +4,8 @@
 package outbox
 
 import (
+	"cmp"
+
 	"github.com/delegation-dev/delegation-operator/internal/kube/conditions"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -70,7 +72,7 @@ func (dec *decision) planUnfinished() Step {
 	}
 
 	if dec.record.Delivery == record.EndedLocally {
-		return dec.planEndRestore()
+		return cmp.Or(dec.planResultsOfJournaledVerdict(), dec.planEndRestore())
 	}
 
 	resolution := dec.applicableResolution()

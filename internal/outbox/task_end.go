@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
@@ -51,6 +52,8 @@ func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 // applySuccessVerdict sets the verdict on a report of success, if there is one. result is nil if the response is lost.
 func (dec jobDecision) applySuccessVerdict(draft *statusDraft, evidence *Evidence, result *CallResult) {
 	switch {
+	case dec.hasJournaledVerdict():
+		draft.Verdict = dec.record.End.Verdict
 	case dec.hasSkippedQuestion(result):
 		draft.Verdict = contradicted("its question was closed at the agent, without a reply from the operator")
 		draft.endedLocally = true // the task doesn't show that it has asked
@@ -59,6 +62,39 @@ func (dec jobDecision) applySuccessVerdict(draft *statusDraft, evidence *Evidenc
 	default:
 		dec.applyDefaultVerdict(draft, evidence, result)
 	}
+}
+
+// planResultsOfJournaledVerdict repeats the update that has ended a job, if only its journal was written, so that the
+// job keeps its results. It returns nil if one poll doesn't bring them, or if they can't be stored.
+func (dec *decision) planResultsOfJournaledVerdict() Step {
+	job := jobDecision{dec}
+	if !job.hasJournaledVerdict() || dec.Delegation.DeletionTimestamp != nil {
+		return nil
+	}
+
+	update := job.pendingTaskUpdate()
+	if update != nil && update.Task.State == v1alpha1.TaskStateCompleted && update.StoreError == "" {
+		return job.planTaskUpdate(dec.newDraft(), update)
+	}
+
+	poll := job.lastPoll()
+	hasPolled := poll != nil && !poll.fromEarlierReconcile
+	if hasPolled || dec.Agent.Problem != nil {
+		return nil
+	}
+	return Call{Operation: wire.GetTask, TaskID: dec.status.TaskID}
+}
+
+// hasJournaledVerdict reports whether the journal has already failed the job although its bound task has completed.
+func (dec jobDecision) hasJournaledVerdict() bool {
+	if dec.record.Delivery != record.EndedLocally || dec.record.IsReply() || dec.status.TaskID == "" {
+		return false
+	}
+
+	end := dec.record.End
+	hasFailedVerdict := end.Phase == v1alpha1.PhaseFailed && end.Verdict.Outcome != ""
+
+	return hasFailedVerdict && record.IsReportedSuccess(end.Phase, end.Reason)
 }
 
 // reportsSuccess reports whether the agent has completed the task, or responded without one. The draft must describe a

@@ -169,6 +169,43 @@ func TestAnOutcomeOutlastsARestoreWithoutTheStatusAndAReceipt(t *testing.T) {
 	}
 }
 
+// A reply writes its job's status too, so the write after the journal's may well conflict.
+func TestAVerdictThatOnlyTheJournalHas(t *testing.T) {
+	journalVerdict := func(w *world) {
+		w.Reject()
+		w.PollEnd(v1alpha1.TaskStateCompleted, wholeHistory())
+		w.SetJournal(*nextStep[Update](w).Journal)
+		w.Restart()
+	}
+
+	runCases(t, map[string]testCase{
+		"polls the task for its results": {
+			given:    journalVerdict,
+			wantCall: wire.GetTask,
+		},
+		"ends the job with those results": {
+			given: func(w *world) {
+				journalVerdict(w)
+				w.PollEnd(v1alpha1.TaskStateCompleted, wholeHistory())
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonApprovalRejected,
+			check: func(t *testing.T, got observed) {
+				assert.Same(t, "the state", got.Status.State, v1alpha1.TaskStateCompleted)
+				assert.Same(t, "whether results are missing", got.Status.OmittedArtifacts != nil, false)
+			},
+		},
+		"ends the job without them if the poll fails": {
+			given: func(w *world) {
+				journalVerdict(w)
+				w.Respond(wire.GetTask, wire.Ambiguous)
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonApprovalRejected,
+		},
+	})
+}
+
 // Reject starts a task whose question the reply named "no" has rejected.
 func (w *world) Reject() {
 	w.t.Helper()

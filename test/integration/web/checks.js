@@ -263,7 +263,7 @@ const checks = {
     await page.getByLabel('Secret').fill('login');
     await page.getByLabel('Key').fill('token');
     assert.deepEqual((await send('mine-reply-3')).parts[0].valueFrom.secretKeyRef, { name: 'login', key: 'token' });
-    await see(page.locator('#receipt'), /^Completed$/);
+    await see(page, 'one question was rejected, and a later one wasn');
     await page.visit('conversation/mine');
     const speakers = await page.locator('.speaker b').allInnerTexts();
     assert.deepEqual(speakers, ['finance', 'anna', 'finance', 'anna', 'finance', 'anna', 'finance']);
