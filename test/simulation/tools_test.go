@@ -214,6 +214,19 @@ var rejectionScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
 		w.expectMessage(books, "pay", "rejected by reply rejection")
 	},
+	"job keeps its result if only its verdict's journal write arrives": func(w *world) {
+		a := w.setUp(traits{asksWithForm: true, hidesHistory: true})
+		a.submit(books, script{Name: "pay", Work: time.Minute, Questions: 1})
+		w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+		w.answerForm("rejection", "reject")
+		w.mustAwait(books, "rejection", v1alpha1.ReasonCompleted)
+		time.Sleep(30 * time.Second)
+
+		w.restartAPIServerAfterNextJournalWrite(25 * time.Second)
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
+		w.expectResult("pay")
+	},
 	"job that needs a rejected job's result speaks of no failure": func(w *world) {
 		w.rejectPayment(guardedPayment)
 		w.mustAwait(books, "pay", v1alpha1.ReasonApprovalRejected)
