@@ -73,7 +73,8 @@ func (dec *decision) planResultsOfJournaledVerdict() Step {
 	}
 
 	update := job.pendingTaskUpdate()
-	if update != nil && update.Task.State == v1alpha1.TaskStateCompleted && update.StoreError == "" {
+	hasResults := update != nil && update.Task.State == v1alpha1.TaskStateCompleted
+	if hasResults && update.StoreError == "" {
 		return job.planTaskUpdate(dec.newDraft(), update)
 	}
 

@@ -10,7 +10,9 @@ import "time"
 // UpcomingStart returns spec.notBefore while it holds a job back, and the zero time otherwise.
 func (r *Record) UpcomingStart(now time.Time) time.Time {
 	start := r.Spec.NotBefore
-	if start == nil || r.IsReply() || !r.isAwaitingSend() || !now.Before(start.Time) {
+	isAhead := start != nil && now.Before(start.Time)
+
+	if !isAhead || r.IsReply() || !r.isAwaitingSend() {
 		return time.Time{}
 	}
 	return start.Time

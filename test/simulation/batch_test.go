@@ -315,8 +315,10 @@ func (h *history) hasSameBatch(t *task, d *v1alpha1.Delegation, at time.Time) bo
 		}
 
 		wasSent := joined.Get(fmt.Sprintf("results.#(name==%q)", member.Name)).Exists()
-		isCompleted := member.Status.Phase == v1alpha1.PhaseCompleted
-		return (wasSent && !isCompleted) || (!wasSent && hasWholeResult(member))
+		if wasSent {
+			return member.Status.Phase != v1alpha1.PhaseCompleted
+		}
+		return hasWholeResult(member)
 	})
 }
 

@@ -169,8 +169,9 @@ func startOfLastStatement(texts []string) int {
 func areFragments(first, second string) bool {
 	endsWithSpace := strings.TrimRightFunc(first, unicode.IsSpace) != first
 	beginsWithSpace := strings.TrimLeftFunc(second, unicode.IsSpace) != second
+	areTokens := isOneWord(first) && isOneWord(second)
 
-	return endsWithSpace || beginsWithSpace || (isOneWord(first) && isOneWord(second))
+	return endsWithSpace || beginsWithSpace || areTokens
 }
 
 func isOneWord(text string) bool {

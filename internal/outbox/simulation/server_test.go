@@ -329,8 +329,10 @@ func specChanged(old, next *v1alpha1.DelegationSpec) bool {
 	sameRetries := ptr.Equal(old.Retry, next.Retry) && ptr.Equal(old.RetryRequest, next.RetryRequest)
 	sameRequests := sameRetries && ptr.Equal(old.Resolution, next.Resolution)
 	sameExpectation := reflect.DeepEqual(old.Expect, next.Expect)
+	sameStart := old.NotBefore.Equal(next.NotBefore)
+	sameSettings := sameFlags && sameExpectation && sameStart
 
-	unchanged := sameIDs && sameFlags && sameRequests && sameExpectation && old.NotBefore.Equal(next.NotBefore)
+	unchanged := sameIDs && sameSettings && sameRequests
 	return !unchanged
 }
 
