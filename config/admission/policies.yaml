@@ -274,10 +274,13 @@ spec:
     namespaceSelector: {}
     objectSelector: {}
   matchConditions:
-  - name: creates-or-adds-a-ttl
+  # Only a label, an annotation or Argo CD's field manager can show that an object comes from one of these tools.
+  - name: creates-or-adds-a-ttl-and-may-come-from-a-tool
     expression: >-
-      oldObject == null
-      || has(dyn(object.spec).ttlSecondsAfterFinished) && !has(dyn(oldObject.spec).ttlSecondsAfterFinished)
+      (oldObject == null
+      || has(dyn(object.spec).ttlSecondsAfterFinished) && !has(dyn(oldObject.spec).ttlSecondsAfterFinished))
+      && (has(dyn(object.metadata).labels) || has(dyn(object.metadata).annotations)
+      || dyn(object.metadata).?managedFields.orValue([]).exists(e, e.?manager.orValue('') == 'argocd-controller'))
   variables:
   - name: spec
     expression: dyn(object.spec)
@@ -374,6 +377,14 @@ spec:
       apiVersions: ["*"]
       resources: [delegations, delegationschedules, remoteagents]
       operations: [CREATE, UPDATE]
+  matchConditions:
+  # The manager writes the journal before each message, and that must be neither slow nor refused.
+  - name: is-not-a-trusted-update-of-the-journal
+    expression: >-
+      oldObject == null
+      || dyn(object.metadata).?annotations[?'a2a.delegation.dev/journal']
+      == dyn(oldObject.metadata).?annotations[?'a2a.delegation.dev/journal']
+      || !authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
   variables:
   - name: metadata
     expression: dyn(object.metadata)
@@ -467,7 +478,7 @@ spec:
     message: >-
       spec.allowedNamespaces.selector may have 16 labels and 16 expressions with 100 values each,
       and a value has at most 63 characters: give the namespaces a common label
-  # The operator's own journal must never be refused.
+  # A backup tool has to be able to restore any journal.
   - expression: >-
       variables.annotations.all(k,
       size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/journal' ? 16384 : 512))
@@ -504,11 +515,13 @@ spec:
     namespaceSelector: {}
     objectSelector: {}
   matchConditions:
-  - name: writes-a-message
-    expression: oldObject == null || dyn(object.spec).template != dyn(oldObject.spec).template
-  - name: is-not-trusted # the manager creates a schedule's runs, and a backup tool restores what was checked before
+  # The manager creates a schedule's runs, and a backup tool restores what was checked before.
+  # This is one condition, because the API server evaluates each of several even if the first is false.
+  - name: untrusted-user-writes-a-message-with-a-source
     expression: >-
-      !authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+      (oldObject == null || dyn(object.spec).template != dyn(oldObject.spec).template)
+      && dyn(object.spec).?template.?spec.orValue(dyn(object.spec)).message.parts.exists(p, has(p.valueFrom))
+      && !authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
   variables:
   - name: references
     expression: >-
@@ -635,10 +648,11 @@ spec:
     matchPolicy: Equivalent
     namespaceSelector: {}
     objectSelector: {}
-  variables:
-  - name: isTrusted
+  matchConditions:
+  - name: is-not-trusted
     expression: >-
-      authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+      !authorizer.group('a2a.delegation.dev').resource('delegations').check('trust').allowed()
+  variables:
   - name: isReceipt
     expression: request.resource.resource == 'delegationreceipts'
   # After a deletion with --cascade=foreground or orphan, the garbage collector has to remove its finalizer.
@@ -648,11 +662,11 @@ spec:
       oldObject != null && has(dyn(oldObject.metadata).deletionTimestamp) && dyn(object.spec) == dyn(oldObject.spec)
       && authorizer.group('a2a.delegation.dev').resource('delegationreceipts').check('patch').allowed()
   validations:
-  - expression: "!variables.isReceipt || variables.isFinalizing || variables.isTrusted"
+  - expression: "!variables.isReceipt || variables.isFinalizing"
     reason: Forbidden
     message: >-
       only the operator writes a receipt. To restore a backup, use a trusted account, such as a cluster administrator
-  - expression: variables.isReceipt || variables.isTrusted
+  - expression: variables.isReceipt
     reason: Forbidden
     message: >-
       only the operator writes a status. To restore a backup, use a trusted account, such as a cluster administrator

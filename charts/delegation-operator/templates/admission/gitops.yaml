@@ -21,10 +21,13 @@ spec:
     namespaceSelector: {}
     objectSelector: {}
   matchConditions:
-  - name: creates-or-adds-a-ttl
+  # Only a label, an annotation or Argo CD's field manager can show that an object comes from one of these tools.
+  - name: creates-or-adds-a-ttl-and-may-come-from-a-tool
     expression: >-
-      oldObject == null
-      || has(dyn(object.spec).ttlSecondsAfterFinished) && !has(dyn(oldObject.spec).ttlSecondsAfterFinished)
+      (oldObject == null
+      || has(dyn(object.spec).ttlSecondsAfterFinished) && !has(dyn(oldObject.spec).ttlSecondsAfterFinished))
+      && (has(dyn(object.metadata).labels) || has(dyn(object.metadata).annotations)
+      || dyn(object.metadata).?managedFields.orValue([]).exists(e, e.?manager.orValue('') == 'argocd-controller'))
   variables:
   - name: spec
     expression: dyn(object.spec)

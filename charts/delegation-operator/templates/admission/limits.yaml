@@ -15,6 +15,14 @@ spec:
       apiVersions: ["*"]
       resources: [delegations, delegationschedules, remoteagents]
       operations: [CREATE, UPDATE]
+  matchConditions:
+  # The manager writes the journal before each message, and that must be neither slow nor refused.
+  - name: is-not-a-trusted-update-of-the-journal
+    expression: >-
+      oldObject == null
+      || dyn(object.metadata).?annotations[?'a2a.delegation.dev/journal']
+      == dyn(oldObject.metadata).?annotations[?'a2a.delegation.dev/journal']
+      || !{{ include "delegation-operator.isTrusted" . }}
   variables:
   - name: metadata
     expression: dyn(object.metadata)
@@ -108,7 +116,7 @@ spec:
     message: >-
       spec.allowedNamespaces.selector may have 16 labels and 16 expressions with 100 values each,
       and a value has at most 63 characters: give the namespaces a common label
-  # The operator's own journal must never be refused.
+  # A backup tool has to be able to restore any journal.
   - expression: >-
       variables.annotations.all(k,
       size(bytes(string(variables.metadata.annotations[k]))) <= (k == 'a2a.delegation.dev/journal' ? 16384 : 512))

@@ -25,10 +25,11 @@ spec:
     matchPolicy: Equivalent
     namespaceSelector: {}
     objectSelector: {}
-  variables:
-  - name: isTrusted
+  matchConditions:
+  - name: is-not-trusted
     expression: >-
-      {{ include "delegation-operator.isTrusted" . }}
+      !{{ include "delegation-operator.isTrusted" . }}
+  variables:
   - name: isReceipt
     expression: request.resource.resource == 'delegationreceipts'
   # After a deletion with --cascade=foreground or orphan, the garbage collector has to remove its finalizer.
@@ -38,11 +39,11 @@ spec:
       oldObject != null && has(dyn(oldObject.metadata).deletionTimestamp) && dyn(object.spec) == dyn(oldObject.spec)
       && authorizer.group('a2a.delegation.dev').resource('delegationreceipts').check('patch').allowed()
   validations:
-  - expression: "!variables.isReceipt || variables.isFinalizing || variables.isTrusted"
+  - expression: "!variables.isReceipt || variables.isFinalizing"
     reason: Forbidden
     message: >-
       only the operator writes a receipt. To restore a backup, use a trusted account, such as a cluster administrator
-  - expression: variables.isReceipt || variables.isTrusted
+  - expression: variables.isReceipt
     reason: Forbidden
     message: >-
       only the operator writes a status. To restore a backup, use a trusted account, such as a cluster administrator
