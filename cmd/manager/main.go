@@ -9,10 +9,8 @@ import (
 	stdlog "log"
 	"log/slog"
 	"os"
-	"runtime/debug"
 	"strings"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel"
 	"k8s.io/klog/v2"
@@ -22,13 +20,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/version"
 )
 
-const (
-	// lowestLevel limits --log-level. Below it, client-go logs response bodies, which include Secrets.
-	lowestLevel = slog.Level(-7)
-	// defaultGCPercent applies unless GOGC is set. The heap is mostly cached objects, so more frequent collections cost
-	// less than more memory.
-	defaultGCPercent = 50
-)
+// lowestLevel limits --log-level. Below it, client-go logs response bodies, which include Secrets.
+const lowestLevel = slog.Level(-7)
 
 func main() {
 	setupGC()
@@ -45,15 +38,6 @@ func main() {
 	if err := app.Run(ctrl.SetupSignalHandler(), opts); err != nil {
 		log.Error(err, "the manager has stopped")
 		os.Exit(1)
-	}
-}
-
-func setupGC() {
-	// This fails outside a container, where there is no memory limit to apply.
-	_, _ = memlimit.Set()
-
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(defaultGCPercent)
 	}
 }
 
