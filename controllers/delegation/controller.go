@@ -136,9 +136,17 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 	}
 
 	for range maxSteps {
+		next := r.decide(ctx, rc)
+		if rc.mustLoadReceipt(next) {
+			if err := r.loadPostponedReceipt(ctx, rc); err != nil {
+				return ctrl.Result{}, err
+			}
+			continue
+		}
+
 		var err error
 
-		switch step := r.decide(ctx, rc).(type) {
+		switch step := next.(type) {
 		case outbox.BuildMessage:
 			err = r.buildMessage(ctx, rc, step)
 		case outbox.RequestAdmission:

@@ -30,12 +30,47 @@ import (
 // maxReceiptLabelBytes limits the labels that a receipt inherits, because a namespace keeps thousands of receipts.
 const maxReceiptLabelBytes = 1 << 10
 
-// getReceipt returns the value of outbox.Related.Receipt.
-func (r *Reconciler) getReceipt(ctx context.Context, d *v1alpha1.Delegation) (*v1alpha1.DelegationReceipt, error) {
-	if !outbox.NeedsReceipt(d) {
-		return nil, nil
+// loadReceipt sets outbox.Related.Receipt, unless the read is postponed.
+func (r *Reconciler) loadReceipt(ctx context.Context, rc *reconciliation) error {
+	if rc.receiptPostponed || !outbox.NeedsReceipt(rc.delegation) {
+		return nil
 	}
-	return r.findReceipt(ctx, d)
+
+	var err error
+	rc.related.Receipt, err = r.findReceipt(ctx, rc.delegation)
+
+	return err
+}
+
+// mustLoadReceipt reports whether a step was decided without the receipt, and may not be performed for that reason.
+//
+// A new job can join its agent's queue without its receipt, because that writes and sends nothing. Each job of a batch
+// would otherwise read it twice: when it is queued, and again when it is admitted.
+func (rc *reconciliation) mustLoadReceipt(step outbox.Step) bool {
+	switch step.(type) {
+	case outbox.RequestAdmission:
+		return false
+	case outbox.Wait:
+		return rc.receiptPostponed && rc.admission != outbox.QueuedForSend
+	default:
+		return rc.receiptPostponed
+	}
+}
+
+// loadPostponedReceipt reads the receipt. A job that has one may send nothing, so it leaves the queue.
+func (r *Reconciler) loadPostponedReceipt(ctx context.Context, rc *reconciliation) error {
+	rc.receiptPostponed = false
+	if err := r.loadReceipt(ctx, rc); err != nil {
+		return err
+	}
+
+	if rc.related.Receipt != nil {
+		r.Budgets.Admission.Release(rc.name)
+		rc.admission = outbox.AdmissionUnknown
+		rc.permits.admitted = false
+	}
+
+	return nil
 }
 
 // findReceipt returns the receipt for the messageId of d, or nil if there is none. Format 1 has kept one receipt for
@@ -83,8 +118,7 @@ func (r *Reconciler) loadReceiptWithoutEndpoint(ctx context.Context, rc *reconci
 		return other.UID == d.UID || other.MessageID != id || other.Agent != d.AgentKey()
 	})
 
-	rc.related.Receipt, err = r.getReceipt(ctx, d)
-	return err
+	return r.loadReceipt(ctx, rc)
 }
 
 // leaveReceipt stores the receipt of a deleted job. The deletion waits for that, because a later job with the

@@ -35,6 +35,17 @@ var receiptScenarios = map[string]func(*world){
 		summary := w.get(books, "pay").Status.Summary
 		w.expect(strings.HasPrefix(summary, want), "the summary is %q; want it to begin with %q", summary, want)
 	},
+	"reapplied job resumes although the agent's queue stands still": func(w *world) {
+		a := w.setUp(traits{lookup: v1alpha1.LookupNone, holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+		a.submit(books, script{Name: "audit", Work: 5 * time.Minute})
+		a.awaitTaskOf("audit")
+
+		a.reapplyPayment()
+
+		w.expectEnd(books, "pay", time.Minute, v1alpha1.PhaseCompleted)
+	},
 	"reapplied job follows a running task at a shared agent that shows no history": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone, hidesHistory: true})
 		a.submitPayment(orphaning)

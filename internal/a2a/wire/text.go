@@ -73,9 +73,9 @@ const (
 )
 
 var (
-	// uuidDecoration matches what UUID parsers ignore.
-	uuidDecoration = regexp.MustCompile(`urn:|uuid:|[^0-9a-z]`)
-	uuidDigits     = regexp.MustCompile(`^[0-9a-f]{32}$`)
+	// UUID parsers ignore these prefixes, and punctuation.
+	uuidPrefixes = strings.NewReplacer("urn:", "", "uuid:", "")
+	uuidDigits   = regexp.MustCompile(`^[0-9a-f]{32}$`)
 )
 
 // NormalizeContextID returns one canonical form for all spellings of a contextId that an agent may treat as equal. The
@@ -93,11 +93,21 @@ func NormalizeContextID(id string) string {
 	}
 
 	for _, form := range []string{unbraced, id} {
-		digits := uuidDecoration.ReplaceAllString(form, "")
+		digits := strings.Map(keepAlphanumeric, uuidPrefixes.Replace(form))
 		if uuidDigits.MatchString(digits) {
 			return digits
 		}
 	}
 
 	return id
+}
+
+func keepAlphanumeric(r rune) rune {
+	isDigit := r >= '0' && r <= '9'
+	isLetter := r >= 'a' && r <= 'z'
+	if isDigit || isLetter {
+		return r
+	}
+
+	return -1
 }
