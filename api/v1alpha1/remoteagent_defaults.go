@@ -11,9 +11,8 @@ import (
 // These defaults aren't in the schema, because the API server would store them in each RemoteAgent, and a better
 // default in a later release wouldn't reach existing objects. The doc comments of the fields repeat the values.
 const (
-	defaultAttemptTimeout    = 5 * time.Minute
-	defaultResponseTimeout   = time.Hour
-	defaultRequestsPerMinute = 12_000
+	defaultAttemptTimeout  = 5 * time.Minute
+	defaultResponseTimeout = time.Hour
 
 	// A fault turns each open send Unknown unless the agent deduplicates, so few jobs are at risk at a time.
 	defaultMaxInFlight              = 4
@@ -29,7 +28,6 @@ func (r *RemoteAgent) EffectiveDelivery() Delivery {
 	delivery := r.Spec.Delivery
 	delivery.AttemptTimeout.Duration = cmp.Or(delivery.AttemptTimeout.Duration, defaultAttemptTimeout)
 	delivery.MaxInFlight = cmp.Or(delivery.MaxInFlight, r.defaultMaxInFlight())
-	delivery.RequestsPerMinute = cmp.Or(delivery.RequestsPerMinute, defaultRequestsPerMinute)
 	delivery.ReturnImmediately = cmp.Or(delivery.ReturnImmediately, new(true))
 	return delivery
 }

@@ -14,7 +14,7 @@ import (
 func TestEffectiveSettings(t *testing.T) {
 	seconds := func(n time.Duration) metav1.Duration { return metav1.Duration{Duration: n * time.Second} }
 	defaults := RemoteAgentSpec{
-		Delivery: Delivery{AttemptTimeout: seconds(300), MaxInFlight: 4, RequestsPerMinute: 12_000, ReturnImmediately: new(true)},
+		Delivery: Delivery{AttemptTimeout: seconds(300), MaxInFlight: 4, ReturnImmediately: new(true)},
 		Updates:  Updates{Mode: UpdatesAuto, PollInterval: seconds(2), MaxPollInterval: seconds(60)},
 	}
 	custom := RemoteAgentSpec{

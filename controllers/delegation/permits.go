@@ -182,6 +182,9 @@ func (r *Reconciler) acquireForCall(rc *reconciliation, call outbox.Call) error 
 		return errShutdown
 	}
 
+	if err := r.requireNoJobPause(rc, call); err != nil {
+		return err
+	}
 	if err := r.acquireRateToken(rc, priority, call.Until); err != nil {
 		return err
 	}

@@ -49,7 +49,26 @@ func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority
 	return &queuedError{limit: record.LimitRequestsPerMinute, until: until}
 }
 
-// waitOutPause ends a reconcile whose namespace is paused after a 429. It leaves the slot to the other namespaces.
+// requireNoJobPause returns a *queuedError if a job's message is likely to be refused with a 503, which would make it
+// Unknown. It lets a message pass that can be replayed or would miss its deadline, and a reply, whose question may time
+// out at the agent.
+func (r *Reconciler) requireNoJobPause(rc *reconciliation, call outbox.Call) error {
+	sendsJob := call.Operation == wire.SendMessage && rc.delegation.Spec.Continues == nil
+	if !sendsJob || rc.agent.Deduplicates {
+		return nil
+	}
+
+	pause := rc.rateLimit().RemainingJobPause()
+	pauseEnd := r.Clock.Now().Add(pause)
+	missesDeadline := !call.Until.IsZero() && call.Until.Before(pauseEnd)
+	if pause == 0 || missesDeadline {
+		return nil
+	}
+
+	return rc.waitOutPause(pauseEnd, call.Until)
+}
+
+// waitOutPause ends a reconcile whose call has to wait for the end of a pause. It leaves the slot to others.
 func (rc *reconciliation) waitOutPause(pauseEnd, until time.Time) error {
 	rc.releaseSlot()
 	rc.permits.waitsFor = slotPermit

@@ -54,6 +54,8 @@ type Agent struct {
 	canPush   bool
 	// declaredRate is spec.delivery.requestsPerMinute, or zero if that is unset.
 	declaredRate int
+	// hasPollInterval is true if spec.updates.pollInterval is set.
+	hasPollInterval bool
 }
 
 // Connect returns the agent of a Delegation, and creates its client if needed. If the agent can't be used,
@@ -194,7 +196,8 @@ func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 		canStream:   usesStreams(ra),
 		canPush:     usesPush(ra) && !state.hasRefusedPush(revision),
 
-		declaredRate: int(ra.Spec.Delivery.RequestsPerMinute),
+		declaredRate:    int(ra.Spec.Delivery.RequestsPerMinute),
+		hasPollInterval: ra.Spec.Updates.PollInterval.Duration != 0,
 	}
 }
 

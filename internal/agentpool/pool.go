@@ -150,7 +150,7 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	defer p.mu.Unlock()
 
 	name := client.ObjectKeyFromObject(ra)
-	perMinute := int(ra.EffectiveDelivery().RequestsPerMinute)
+	perMinute := int(ra.Spec.Delivery.RequestsPerMinute)
 
 	state := p.agents[name]
 	if state != nil && state.uid == ra.UID {

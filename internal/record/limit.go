@@ -12,7 +12,7 @@ const (
 	LimitMaxInFlight Limit = "maxInFlight"
 	// LimitRequestsPerMinute is the RemoteAgent's rate limit.
 	LimitRequestsPerMinute Limit = "requestsPerMinute"
-	// LimitPause is the pause of a namespace after the agent has responded with 429, or is restarting.
+	// LimitPause is the pause after the agent has responded with 429 or 503, or is restarting.
 	LimitPause Limit = "pause requested by the agent"
 	// LimitAgentCalls is the limit on an agent's concurrent calls other than messages.
 	LimitAgentCalls Limit = "calls per agent"

@@ -21,16 +21,6 @@ const writers = 32
 
 const shortText = "Reconcile the ledger of September 2026, and list each posting that has no counterpart."
 
-// unlimitedAgent has the highest limits that the API allows, and is polled every second.
-var unlimitedAgent = v1alpha1.RemoteAgentSpec{
-	Delivery: v1alpha1.Delivery{MaxInFlight: 1000, RequestsPerMinute: 6_000_000},
-	Updates: v1alpha1.Updates{
-		Mode:            v1alpha1.UpdatesPoll,
-		PollInterval:    metav1.Duration{Duration: time.Second},
-		MaxPollInterval: metav1.Duration{Duration: time.Second},
-	},
-}
-
 // measureThroughput gives each manager one trial in each round, and bin/manager another one without the admission
 // policies. The machine's speed drifts, so the order alternates, and a trial is compared with the API server's write
 // rate before and after it.
@@ -59,7 +49,7 @@ func (l *lab) measureThroughput() {
 // measureTrial starts a manager for a new namespace, and has it deliver single Delegations and then a batch. It returns
 // the batch's writes per second, including the creations.
 func (l *lab) measureTrial(path, column, namespace string) float64 {
-	t := l.newTenant(namespace, unlimitedAgent, polled, instant)
+	t := l.newTenant(namespace, v1alpha1.RemoteAgentSpec{}, polled, instant)
 	t.text = shortText
 	t.agent.polledResult = "all accounts are reconciled"
 	l.startManager(path, "--namespaces="+namespace)

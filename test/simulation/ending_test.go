@@ -270,7 +270,7 @@ var endingScenarios = map[string]func(*world){
 	"cancellation is sent although polls fail": func(w *world) {
 		a := w.setUp(traits{failsPolls: true})
 		a.submit(books, script{Name: "pay", Work: time.Hour})
-		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+		w.mustAwait(books, "pay", v1alpha1.ReasonAgentFailing)
 
 		w.run("kubectl delegation cancel -n books pay")
 

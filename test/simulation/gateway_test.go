@@ -281,6 +281,12 @@ func (a *agent) respond(out http.ResponseWriter, c call, rpcID string, response 
 
 func (a *agent) refuseThrottled(out http.ResponseWriter, c call, retryAfter time.Duration) {
 	a.w.log(a.key.name, "%s %s exceeds the rate limit", c.method, c.subject())
+	if a.hides429() {
+		a.recordContact(c, gatewayResponse{status: http.StatusServiceUnavailable})
+		out.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+
 	a.recordContact(c, gatewayResponse{status: http.StatusTooManyRequests})
 
 	out.Header().Set("Retry-After", strconv.Itoa(int(retryAfter/time.Second)+1))

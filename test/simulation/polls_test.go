@@ -13,7 +13,7 @@ import (
 
 // pollScenarios follow running tasks at an agent that neither streams nor pushes.
 //
-// Time is virtual. By default, a running task is polled about every five seconds. After an error response the intervals
+// Time is virtual. By default, a running task is polled at least every five seconds. After an error response the intervals
 // may grow to a minute, for ten minutes.
 var pollScenarios = map[string]func(*world){
 	"the results of tasks of two to three minutes show within seconds": func(w *world) {

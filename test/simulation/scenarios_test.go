@@ -69,6 +69,7 @@ func allScenarios() map[string]func(*world) {
 		deadlineScenarios,
 		deployScenarios,
 		drainScenarios,
+		eagerScenarios,
 		endingScenarios,
 		errorScenarios,
 		fairnessScenarios,

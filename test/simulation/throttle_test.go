@@ -18,6 +18,10 @@ type rateLimit struct {
 	evenlySpaced bool
 	// burst makes the limit a token bucket of that size instead.
 	burst int
+	// slides makes the gateway count the requests of the last 60 seconds instead.
+	slides bool
+	// hides429 makes the gateway refuse with a bare 503, as nginx does by default.
+	hides429 bool
 }
 
 // evenly returns a limit that allows no bursts.
@@ -56,6 +60,9 @@ func (l rateLimit) nextAllowed(allowed []request) time.Time {
 	}
 
 	oldestCounted := allowed[count-int(l.perMinute)]
+	if l.slides {
+		return oldestCounted.at.Add(time.Minute)
+	}
 	return oldestCounted.at.Truncate(time.Minute).Add(time.Minute)
 }
 
@@ -94,4 +101,10 @@ func (a *agent) listRequests() (allowed, throttled []request) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.allowed), slices.Clone(a.throttled)
+}
+
+func (a *agent) hides429() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.rateLimit.hides429
 }

@@ -606,7 +606,7 @@ spec:
                       listing. The operator uses at most 90% of the limit. Up to a limit of 600 it spaces the requests evenly, and above
                       that it allows bursts of one second's worth. Cancellations and replies go before new jobs and polls.
                       If other clients or RemoteAgents share the agent's limit, specify only this RemoteAgent's share.
-                      The default is 12000.
+                      By default there is no limit.
                     format: int32
                     maximum: 6000000
                     minimum: 1
@@ -876,7 +876,8 @@ spec:
                     description: |-
                       pollInterval is the initial time between polls of a task. The interval grows while nothing changes, but for a
                       running task normally only to 5s. A longer pollInterval is respected.
-                      The default is 2s.
+                      The default is 2s, and then running tasks are polled about twice a second while they are few and young, unless
+                      the agent streams or has recently responded with an error.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:

@@ -256,7 +256,10 @@ func (r *cardReader) request(ctx context.Context, fetcher *egress.Fetcher, cardU
 	}
 
 	document, err := fetcher.Get(ctx, cardURL)
-	if errors.Is(err, egress.StatusError(http.StatusTooManyRequests)) {
+	status, _ := errors.AsType[egress.StatusError](err)
+
+	r.rateLimit.RecordStatus(int(status))
+	if status == http.StatusTooManyRequests {
 		r.rateLimit.RecordThrottled()
 	} else {
 		r.rateLimit.RecordPassed()

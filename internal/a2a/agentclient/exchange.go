@@ -108,6 +108,7 @@ func (c *Client) send(ctx context.Context, req *request, decodePayload decodeFun
 // informRateLimit records what a response shows about the agent's rate limit.
 func (c *Client) informRateLimit(req *request, resp response, result wire.Result) {
 	caller := c.options.RateLimit
+	caller.RecordStatus(resp.status)
 
 	// A refused message may only exceed a quota of tokens, which polls don't use. Its sender delays the next messages.
 	if resp.status == http.StatusTooManyRequests && !req.isMessage() {

@@ -26,6 +26,8 @@ const (
 type agentLoad struct {
 	// running counts the tasks that are running according to their status.
 	running map[types.UID]int
+	// total is the sum of running.
+	total int
 	// backoffUntil is when the errorBackoff ends. It outlives the agent's tasks.
 	backoffUntil map[types.UID]time.Time
 }
@@ -37,6 +39,7 @@ func newAgentLoad() agentLoad {
 func (l *agentLoad) add(task *Task) {
 	if isRunning(task.State) {
 		l.running[task.AgentID]++
+		l.total++
 	}
 }
 
@@ -45,6 +48,7 @@ func (l *agentLoad) remove(task *Task) {
 		return
 	}
 
+	l.total--
 	l.running[task.AgentID]--
 	if l.running[task.AgentID] == 0 {
 		delete(l.running, task.AgentID)
@@ -54,12 +58,18 @@ func (l *agentLoad) remove(task *Task) {
 // runningInterval returns promptInterval, or a longer one if the running tasks of a task's agent need that to stay
 // within its poll rate.
 func (l *agentLoad) runningInterval(task *Task) time.Duration {
-	timePerPoll := time.Second / maxPollsPerSecond
+	return max(promptInterval, l.intervalAtRate(task, maxPollsPerSecond))
+}
+
+// intervalAtRate returns the interval that keeps the running tasks of a task's agent within a poll rate, and within
+// their share of its declared rate limit.
+func (l *agentLoad) intervalAtRate(task *Task, pollsPerSecond time.Duration) time.Duration {
+	timePerPoll := time.Second / pollsPerSecond
 	if task.RequestsPerMinute > 0 {
 		timePerPoll = max(timePerPoll, requestsPerPoll*time.Minute/time.Duration(task.RequestsPerMinute))
 	}
 
-	return max(promptInterval, time.Duration(l.running[task.AgentID])*timePerPoll)
+	return time.Duration(l.running[task.AgentID]) * timePerPoll
 }
 
 // recordError starts or extends an agent's errorBackoff. A start also drops the backoffs that have ended.

@@ -3,8 +3,8 @@
 
 // Package polls schedules the polls of open tasks. A task's poll interval grows while the task doesn't change. For a
 // running task, the interval is capped at five seconds, so that its result appears promptly. The cap is relaxed if the
-// agent has many running tasks, or has responded to a poll with an error. Polls are subject to the agent's limits, like
-// any other call.
+// agent has many running tasks, or has responded to a poll with an error. While few tasks are running, eager polls
+// shorten the interval to half a second. Polls are subject to the agent's limits, like any other call.
 //
 // Stream events and push notifications are only hints that bring the next poll forward, so a forged, late or duplicate
 // hint costs at most a poll. The schedule isn't persisted: after a restart, every task is polled again.
@@ -86,6 +86,8 @@ type Task struct {
 	RequestsPerMinute int
 	// Updates specifies the poll intervals.
 	Updates v1alpha1.Updates
+	// MayPollEagerly is true if the user has chosen no poll interval.
+	MayPollEagerly bool
 	// HasStream is true if streaming is enabled for the agent.
 	HasStream bool
 	// MaxStreams limits the number of open streams to the agent.
@@ -118,6 +120,10 @@ type openTask struct {
 	nextPoll time.Time
 	// lastPoll is when the last poll finished.
 	lastPoll time.Time
+	// lastPollTook is how long the last poll took.
+	lastPollTook time.Duration
+	// runningSince is when the task was first tracked, or was last seen to continue after a question.
+	runningSince time.Time
 	// lastHint is when the last hint arrived.
 	lastHint time.Time
 	// lastChange is when the task was last seen to change, or when its stream ended. The interval grows from there.
@@ -209,13 +215,14 @@ func (p *Planner) add(latest Task) *openTask {
 
 	now := p.Clock.Now()
 	task := &openTask{
-		Task:       latest,
-		nextPoll:   now.Add(p.addJitter(latest.UID, latest.minInterval())),
-		lastChange: now,
-		observed:   observation{state: latest.State, message: latest.Message},
+		Task:         latest,
+		runningSince: now,
+		lastChange:   now,
+		observed:     observation{state: latest.State, message: latest.Message},
 	}
 	p.tasks[task.UID] = task
 	p.load.add(&latest)
+	task.nextPoll = now.Add(p.addJitter(latest.UID, p.shortenIfEager(task, latest.minInterval())))
 
 	if p.hinted[task.UID] {
 		delete(p.hinted, task.UID)
@@ -236,6 +243,7 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 
 	now := p.Clock.Now()
 	task.lastPoll = now
+	task.lastPollTook = now.Sub(started)
 
 	failed := result.Task == nil
 	if !failed {
@@ -248,7 +256,12 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 		task.closeStream()
 	}
 
-	interval := p.addJitter(uid, p.pollInterval(task, failed))
+	interval := p.pollInterval(task, failed)
+	if !failed {
+		interval = p.shortenIfEager(task, interval)
+	}
+
+	interval = p.addJitter(uid, interval)
 	if !task.lastHint.Before(started) {
 		// A hint arrived during the poll, so the response may predate the change.
 		interval = HintInterval
@@ -257,6 +270,10 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 }
 
 func (t *openTask) observe(polled *wire.Task, now time.Time) {
+	if !isRunning(t.observed.state) {
+		t.runningSince = now
+	}
+
 	observed := observation{state: polled.State, message: polled.Message}
 	if observed != t.observed {
 		t.observed = observed

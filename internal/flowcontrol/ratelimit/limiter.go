@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package ratelimit keeps the requests to an agent within its spec.delivery.requestsPerMinute.
+// Package ratelimit keeps the requests to an agent within its spec.delivery.requestsPerMinute, if it has one.
 //
 // A [Limiter] has a fixed number of tokens. A [Caller] spends one on each request, and the token returns to the Limiter
 // a fixed time later.
@@ -12,6 +12,7 @@
 package ratelimit
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -42,12 +43,33 @@ type Limiter struct {
 	// mu guards the fields below and all tokens. It is held for every call of tokens, and thus in each Wake function.
 	mu     sync.Mutex
 	tokens fair.Queue[*token]
-	// burst is the number of tokens.
-	burst int
-	// cooldown is how long a spent token takes to return.
-	cooldown time.Duration
+	// declared is the RemoteAgent's limit.
+	declared rate
+	// hidden is what the responses suggest if no limit is declared.
+	hidden hiddenLimit
 	// pauses has the latest pause of each namespace.
 	pauses map[string]pause
+}
+
+// rate is a number of requests per minute. Zero means no limit.
+type rate int
+
+// burst returns the number of tokens.
+func (r rate) burst() int {
+	if r > maxEvenLimit {
+		return int(r) / 60
+	}
+	return 1
+}
+
+// cooldown returns how long a spent token takes to return.
+func (r rate) cooldown() time.Duration {
+	if r == 0 {
+		return 0
+	}
+
+	interval := time.Minute * 100 / usedPercent / time.Duration(r)
+	return time.Duration(r.burst()) * interval
 }
 
 // pause is the time after a 429 in which a namespace begins no call.
@@ -59,11 +81,11 @@ type pause struct {
 
 // token is the permit for one request.
 type token struct {
-	// expiry returns the token to the Limiter. It is nil until the token is granted.
+	// expiry returns the token to the Limiter. It is nil until the token is granted, and if there is no limit.
 	expiry *time.Timer
 }
 
-// NewLimiter returns a Limiter for the given number of requests per minute.
+// NewLimiter returns a Limiter for the given number of requests per minute. Zero means no limit.
 func NewLimiter(perMinute int) *Limiter {
 	l := &Limiter{pauses: map[string]pause{}}
 	l.SetLimit(perMinute)
@@ -79,13 +101,12 @@ func (l *Limiter) SetLimit(perMinute int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	l.burst = 1
-	if perMinute > maxEvenLimit {
-		l.burst = perMinute / 60
-	}
+	l.declared = rate(perMinute)
+}
 
-	interval := time.Minute * 100 / usedPercent / time.Duration(max(perMinute, 1))
-	l.cooldown = time.Duration(l.burst) * interval
+// rateLocked returns the limit that applies now.
+func (l *Limiter) rateLocked() rate {
+	return cmp.Or(l.declared, l.hidden.rateAt(time.Now()))
 }
 
 // request reports whether t has been granted. If not, t waits in the queue, and wake is called when it is granted.
@@ -93,7 +114,8 @@ func (l *Limiter) request(t *token, namespace string, priority fair.Priority, wa
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if t.expiry != nil {
+	limit := l.rateLocked()
+	if t.expiry != nil || limit == 0 {
 		return true
 	}
 
@@ -101,7 +123,7 @@ func (l *Limiter) request(t *token, namespace string, priority fair.Priority, wa
 		Holder:    t,
 		Namespace: namespace,
 		Priority:  priority,
-		Limits:    []fair.Limit{{Permits: l.burst}},
+		Limits:    []fair.Limit{{Permits: limit.burst()}},
 		Wake: func() {
 			l.startExpiryLocked(t)
 			wake()
@@ -117,7 +139,7 @@ func (l *Limiter) request(t *token, namespace string, priority fair.Priority, wa
 // startExpiryLocked limits how long a granted token may stay unspent. Otherwise a journal write that hangs in one
 // namespace would stop the requests of all others.
 func (l *Limiter) startExpiryLocked(t *token) {
-	t.expiry = time.AfterFunc(l.cooldown, func() { l.release(t) })
+	t.expiry = time.AfterFunc(l.rateLocked().cooldown(), func() { l.release(t) })
 }
 
 // spend starts the cooldown of a granted token. It returns false if the token has expired.
@@ -125,9 +147,14 @@ func (l *Limiter) spend(t *token) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	if t.expiry == nil {
+		l.tokens.Release(t) // it is still queued if the limit was lifted during its wait
+		return true
+	}
+
 	valid := t.expiry.Stop()
 	if valid {
-		t.expiry.Reset(l.cooldown)
+		t.expiry.Reset(l.rateLocked().cooldown())
 	}
 
 	return valid
@@ -148,15 +175,18 @@ func (l *Limiter) allowsBursts() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	return l.burst > 1
+	limit := l.rateLocked()
+	return limit == 0 || limit.burst() > 1
 }
 
 func (l *Limiter) isExhausted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	limit := l.rateLocked()
 	taken, _ := l.tokens.Count(nil)
-	return taken >= l.burst
+
+	return limit != 0 && taken >= limit.burst()
 }
 
 // pause starts or extends the pause of a namespace.

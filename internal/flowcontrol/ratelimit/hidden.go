@@ -1,0 +1,124 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package ratelimit
+
+import (
+	"math"
+	"net/http"
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
+)
+
+// This file keeps optional requests, such as eager polls, from costing messages at a rate limit that isn't declared.
+
+// suspicion is how long a 429 or a 5xx ends the optional requests. It grows if such responses return, because each time
+// that optional requests reach a limit, a message may be the first request to be refused.
+var suspicion = backoff.Policy{Min: 10 * time.Minute, Max: 24 * time.Hour}
+
+const (
+	// A recovery follows if optional requests have met a 503. For as long as a gateway counts them, new jobs wait.
+	// Until the calls that have piled up meanwhile are through, all requests are spaced out.
+	jobPause     = time.Minute
+	recoveryTime = 2 * time.Minute
+	// minRecoveryRate is the lowest limit that is assumed.
+	minRecoveryRate rate = 60
+)
+
+// hiddenLimit is what an agent's responses suggest about a rate limit.
+type hiddenLimit struct {
+	// passed estimates how many requests have passed in the minute before lastPassed.
+	passed     float64
+	lastPassed time.Time
+	// lastOptional is the time of the latest optional request, which may be in the future.
+	lastOptional time.Time
+
+	// suspectedUntil is when optional requests may resume.
+	suspectedUntil time.Time
+	// suspicions counts how often they were ended, since the last day on which they weren't.
+	suspicions int
+
+	// recoveryStart is the lastOptional that a 503 has followed, and recoveryRate is half of what had passed by then.
+	recoveryStart time.Time
+	recoveryRate  rate
+}
+
+func (h *hiddenLimit) observe(status int, now time.Time) {
+	if status != http.StatusTooManyRequests && status < http.StatusInternalServerError {
+		h.passed = h.passedAt(now) + 1
+		h.lastPassed = now
+		return
+	}
+
+	h.suspect(now)
+
+	// A message can be repeated after a 429. A 503, with which nginx enforces a limit, leaves it in doubt.
+	if status == http.StatusServiceUnavailable && h.rateAt(now) == 0 {
+		h.recoveryRate = max(minRecoveryRate, rate(h.passedAt(now)/2))
+		h.recoveryStart = h.lastOptional
+	}
+}
+
+// passedAt returns an exponential moving average, which needs no list of the requests.
+func (h *hiddenLimit) passedAt(now time.Time) float64 {
+	return h.passed * math.Exp(-now.Sub(h.lastPassed).Minutes())
+}
+
+func (h *hiddenLimit) suspect(now time.Time) {
+	if now.Sub(h.suspectedUntil) > suspicion.Max {
+		h.suspicions = 0
+	}
+	if now.After(h.suspectedUntil) {
+		h.suspicions++
+	}
+
+	h.suspectedUntil = now.Add(suspicion.AfterFailures(h.suspicions))
+}
+
+func (h *hiddenLimit) rateAt(now time.Time) rate {
+	if now.Before(h.recoveryStart.Add(recoveryTime)) {
+		return h.recoveryRate
+	}
+	return 0
+}
+
+// RecordStatus records the HTTP status of a response.
+func (c *Caller) RecordStatus(status int) {
+	if c == nil {
+		return
+	}
+
+	c.limiter.mu.Lock()
+	defer c.limiter.mu.Unlock()
+
+	c.limiter.hidden.observe(status, time.Now())
+}
+
+// RemainingJobPause returns how long a message is likely to be refused with a 503 because of optional requests.
+func (c *Caller) RemainingJobPause() time.Duration {
+	c.limiter.mu.Lock()
+	defer c.limiter.mu.Unlock()
+
+	if c.limiter.declared != 0 {
+		return 0
+	}
+	return max(time.Until(c.limiter.hidden.recoveryStart.Add(jobPause)), 0)
+}
+
+// ReserveOptional reports whether a request that isn't needed may be made after a delay. It may not if the agent
+// declares no rate limit, and has recently responded as if it had one.
+func (l *Limiter) ReserveOptional(after time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	now := time.Now()
+	if l.declared == 0 && now.Before(l.hidden.suspectedUntil) {
+		return false
+	}
+
+	if at := now.Add(after); at.After(l.hidden.lastOptional) {
+		l.hidden.lastOptional = at
+	}
+	return true
+}
