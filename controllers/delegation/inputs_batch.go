@@ -146,7 +146,7 @@ func (in *inputReader) addMember(
 	}
 
 	// A shared reader would keep the ConfigMaps of all members in memory.
-	content, err := results.NewReader(in.apiReader, in.bucket, member.Namespace).Read(ctx, *entry)
+	content, err := in.download(ctx, results.NewReader(in.apiReader, in.bucket, member.Namespace), *entry)
 	switch {
 	case errors.Is(err, results.ErrChanged):
 		joined.AddFailed(member.Name)

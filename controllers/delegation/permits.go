@@ -134,7 +134,7 @@ func (p *permits) trySlot(agent *agentpool.Agent, slot flowcontrol.Slot) bool {
 // slotFor returns the slot that a call needs. The memory of a message that is already built stays reserved.
 func (rc *reconciliation) slotFor(call outbox.Call, priority fair.Priority) flowcontrol.Slot {
 	slot := flowcontrol.Slot{Class: rc.slotClass(call.ForSend, priority), Priority: priority}
-	if rc.message != nil && rc.message.request != nil {
+	if rc.message.reservesMemory() {
 		slot.MessageBytes = rc.message.bytes
 	}
 
@@ -165,6 +165,7 @@ func (rc *reconciliation) releaseSlot() {
 
 	if rc.message != nil && rc.message.isLarge() {
 		rc.message.request = nil
+		rc.message.recalled = false
 	}
 }
 

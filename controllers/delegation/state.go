@@ -38,6 +38,8 @@ type delegationState struct {
 	reservedContext contextKey
 	// lastDecision is the digest of the Delegation's last line in the audit log.
 	lastDecision [sha256.Size]byte
+	// lastBuild is nil unless the message includes results, and they have been read.
+	lastBuild *rememberedBuild
 
 	// Only the Delegation's own reconcile uses the fields above. Those below are shared with other goroutines.
 

@@ -169,6 +169,8 @@ type apiServer struct {
 	invalid []string
 	// events are the bodies of the requests that write Events.
 	events []string
+	// gets has the key of each object that a manager has read by its name.
+	gets []objectKey
 	// changed has a channel for each watched resource. It is closed at the next change.
 	changed map[string]chan struct{}
 }
@@ -193,6 +195,9 @@ func (a *apiServer) do(by caller, method string, key objectKey, isStatus bool, b
 
 	switch method {
 	case http.MethodGet:
+		if by.isManager() {
+			a.gets = append(a.gets, key)
+		}
 		return old, nil
 	case http.MethodDelete:
 		return a.delete(by, old, body)

@@ -62,6 +62,7 @@ func allScenarios() map[string]func(*world) {
 		authorScenarios,
 		backfillScenarios,
 		batchScenarios,
+		batchWaitScenarios,
 		breakerScenarios,
 		capacityScenarios,
 		cardScenarios,
