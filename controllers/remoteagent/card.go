@@ -161,6 +161,8 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 		problem.Message += ". Correct spec.verification.jwksURL, or provide the keys in spec.verification.secretRef"
 	case errors.Is(err, agentclient.ErrCardRefused):
 		untrusted = errors.Is(err, errKeyWithdrawn)
+	case agent.Spec.Verification == nil && exceedsLimit(err):
+		// cardProblem has the remedy.
 	case agent.Spec.Verification == nil && !unresolved:
 		problem.Message += ". Check that the agent is running, and verify the scheme, the host, the port and " +
 			"the path of its URL. If the agent has no card, specify its endpoint in spec.interfaces instead"
@@ -172,9 +174,22 @@ func (r *Reconciler) classifyCardError(agent *v1alpha1.RemoteAgent, err error) (
 
 	// An agent stays configured while its card or keys are unavailable, unless no valid signature is left.
 	if wasConfigured(agent) && !untrusted {
-		return checkResult{needsRetry: true}, nil
+		return checkResult{needsRetry: true, warning: staleCardWarning(agent, err)}, nil
 	}
 	return checkResult{problem: problem, needsRetry: true}, nil
+}
+
+// exceedsLimit reports whether an error from fetchCard is due to the size of the response.
+func exceedsLimit(err error) bool {
+	return errors.Is(err, agentclient.ErrCardTooLarge) || errors.Is(err, egress.ErrHeadersTooLarge)
+}
+
+// staleCardWarning returns the warning for a card that can't be refreshed, or "" if that is likely to pass by itself.
+func staleCardWarning(agent *v1alpha1.RemoteAgent, err error) string {
+	if !exceedsLimit(err) {
+		return ""
+	}
+	return ". The last card still applies: " + cardProblem(agent, err).Message
 }
 
 // wasConfigured reports whether a RemoteAgent is configured and has an endpoint for its current spec.
@@ -196,6 +211,10 @@ func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 		return &record.Report{Reason: v1alpha1.ReasonAuthenticationFailed, Summary: summary, Message: message}
 	}
 
+	if exceedsLimit(err) {
+		return limitProblem(err)
+	}
+
 	problem := &record.Report{
 		Reason:  v1alpha1.ReasonAgentUnreachable,
 		Summary: "card unavailable",
@@ -214,6 +233,20 @@ func cardProblem(agent *v1alpha1.RemoteAgent, err error) *record.Report {
 		problem.Message += ". " + dnsAdvice(dnsErr, agent.Namespace)
 	}
 	return problem
+}
+
+// limitProblem is cardProblem for a response that exceeds a limit.
+func limitProblem(err error) *record.Report {
+	message := textutil.CleanLine(err.Error())
+	if errors.Is(err, egress.ErrHeadersTooLarge) {
+		return &record.Report{Reason: v1alpha1.ReasonAgentUnreachable, Summary: "headers too large", Message: message}
+	}
+
+	return &record.Report{
+		Reason:  v1alpha1.ReasonWrongEndpoint,
+		Summary: "card too large",
+		Message: message + ". Have the agent serve a smaller card, or replace spec.cardURL with spec.interfaces",
+	}
 }
 
 // dnsAdvice returns the next step for a name in a RemoteAgent that can't be resolved.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
@@ -27,7 +28,7 @@ func (p *plugin) connectToAgent(
 	ctx context.Context, ra *v1alpha1.RemoteAgent, plan ...string,
 ) (*agentclient.Client, error) {
 	if !hasCurrentEndpoint(ra) {
-		return nil, fmt.Errorf("RemoteAgent %s isn't ready. To see why: %s", ra.Name, p.prompt.Command("agent describe", ra))
+		return nil, p.explainNotReady(ra)
 	}
 
 	routes, err := p.forwarder().Plan(ctx, agentURLs(ra)...)
@@ -137,4 +138,16 @@ func hasCredentials(ra *v1alpha1.RemoteAgent) bool {
 
 func printableURL(url string) string {
 	return textutil.CleanLine(egress.PublicURL(url))
+}
+
+// explainNotReady returns the error for a RemoteAgent without a current endpoint, with the manager's diagnosis if any.
+func (p *plugin) explainNotReady(ra *v1alpha1.RemoteAgent) error {
+	configured := meta.FindStatusCondition(ra.Status.Conditions, v1alpha1.ConditionConfigured)
+
+	isDiagnosed := configured != nil && configured.Status == metav1.ConditionFalse
+	if isDiagnosed && ra.Status.ObservedGeneration == ra.Generation {
+		return fmt.Errorf("RemoteAgent %s isn't ready: %s", ra.Name, textutil.CleanLine(configured.Message))
+	}
+
+	return fmt.Errorf("RemoteAgent %s isn't ready. To see why: %s", ra.Name, p.prompt.Command("agent describe", ra))
 }

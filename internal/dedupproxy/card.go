@@ -163,7 +163,7 @@ func (c *call) rewriteCard(original string) (string, error) {
 // decodeCard parses a card. It normalizes the spelling of interfaceMembers, since lenient clients accept any spelling.
 func decodeCard(text string) (object, error) {
 	if len(text) > maxCardBytes {
-		return nil, fmt.Errorf("the agent card is larger than %d bytes", maxCardBytes)
+		return nil, errCardTooLarge
 	}
 
 	decoder := json.NewDecoder(strings.NewReader(text))

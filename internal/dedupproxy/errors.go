@@ -14,6 +14,7 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
@@ -123,6 +124,8 @@ var (
 		"the agent gave no usable response: send the same request again later")
 	errAgentName = unavailable(http.StatusBadGateway,
 		"the proxy can't resolve the agent's name: check its --upstream, and that it can reach the cluster's DNS")
+	errCardTooLarge = unavailable(http.StatusBadGateway,
+		"the agent card is larger than the limit of 1 MiB: have the agent serve a smaller card")
 	errRedirect = unavailable(http.StatusBadGateway,
 		"the agent redirects past the proxy: correct the proxy's --upstream or --agent-url")
 )
@@ -191,6 +194,9 @@ func (c *call) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	maps.Copy(w.Header(), resp.header)
 	if seconds, temporary := retrySeconds[cause.reason]; temporary {
 		w.Header().Set("Retry-After", seconds)
+	}
+	if cause == errCardTooLarge {
+		w.Header().Set(egress.CardTooLargeHeader, "true")
 	}
 	if cause.status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")

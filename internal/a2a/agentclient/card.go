@@ -44,6 +44,8 @@ var (
 	ErrCardRefused = fmt.Errorf("credentials refused: %w", ErrCardUnavailable)
 	// ErrCardInvalid indicates that the URL serves something other than an agent card.
 	ErrCardInvalid = errors.New("invalid card")
+	// ErrCardTooLarge is the cause of an ErrCardInvalid for a document above the size limit.
+	ErrCardTooLarge = fmt.Errorf("it is larger than the limit of %d MiB", maxCardBytes>>20)
 )
 
 // Card is the subset of an agent card that the operator uses.
@@ -104,13 +106,19 @@ func FetchCard(
 		}
 
 		// Report the error of the URL that last served the card, or else of the first URL that exists.
-		moreRelevant := errors.Is(failure, egress.StatusError(http.StatusNotFound)) && errors.Is(err, ErrCardRefused)
+		moreRelevant := errors.Is(failure, egress.StatusError(http.StatusNotFound)) && suggestsCard(candidate, err)
 		if failure == nil || isLastCardURL(ra, candidate) || moreRelevant {
 			failure = err
 		}
 	}
 
 	return nil, reader.sanitize(failure)
+}
+
+// suggestsCard reports whether a failed request shows that the URL may have a card. A large document at the base URL is
+// more likely a web page.
+func suggestsCard(u *url.URL, err error) bool {
+	return errors.Is(err, ErrCardRefused) || (errors.Is(err, ErrCardTooLarge) && strings.HasSuffix(u.Path, ".json"))
 }
 
 // cardURLs returns the URLs to try, in order. spec.cardURL is either the URL of the card itself or a base URL.
@@ -285,7 +293,7 @@ func validateCard(document []byte) error {
 func (r *cardReader) fetchError(publicURL string, err error) error {
 	switch {
 	case errors.Is(err, egress.ErrTooLarge):
-		return invalidCardError(publicURL, err)
+		return invalidCardError(publicURL, ErrCardTooLarge)
 	case errors.Is(err, egress.ErrNamespaceRefused):
 		return &sanitizedError{cause: errors.Join(ErrCardRefused, err), text: wire.NamespaceNotServed}
 	case isAccessDenied(err):

@@ -207,12 +207,12 @@ func TestFetchCardRefusesAnUnusableResponse(t *testing.T) {
 		"a card that is too large": {
 			host:     func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, oversizedCard) },
 			wantErr:  ErrCardInvalid,
-			wantText: "1024 KiB",
+			wantText: "the limit of 1 MiB",
 		},
 		"a card that is too large after decompression": {
 			host:     func(w http.ResponseWriter, _ *http.Request) { writeCompressed(w, strings.NewReader(oversizedCard)) },
 			wantErr:  ErrCardInvalid,
-			wantText: "1024 KiB",
+			wantText: "the limit of 1 MiB",
 		},
 		"headers that are too long": {
 			host:    func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-Long", strings.Repeat("x", 300<<10)) },

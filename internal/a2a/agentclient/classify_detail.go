@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -16,7 +17,7 @@ import (
 // failureDetail returns the user-facing description of a failed call.
 func failureDetail(req *request, resp response, body parsedBody, outcome wire.Outcome) string {
 	if resp.err != nil {
-		return redactError(resp.err, resp.secrets)
+		return redactError(egress.ExplainHeaderLimit(resp.err), resp.secrets)
 	}
 
 	detail := resp.label + errorClause(body) + causeClause(req, resp, body) + adviceClause(req, resp, outcome)

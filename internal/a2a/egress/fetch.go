@@ -41,7 +41,7 @@ const (
 var (
 	// ErrStatus is returned by Fetcher.Get for a status other than 200.
 	ErrStatus = errors.New("HTTP")
-	// ErrTooLarge is returned by Fetcher.Get for a body larger than MaxBytes.
+	// ErrTooLarge is returned by Fetcher.Get for a body larger than MaxBytes, or than a proxy allows.
 	ErrTooLarge = errors.New("the document is too large")
 )
 
@@ -132,6 +132,9 @@ func explainStatus(resp *http.Response) error {
 	if IsNamespaceRefusal(resp.StatusCode, resp.Header) {
 		return ErrNamespaceRefused
 	}
+	if isCardRefusedForSize(resp) {
+		return ErrTooLarge
+	}
 
 	location, err := resp.Location()
 	if err != nil || resp.StatusCode >= http.StatusBadRequest {
@@ -161,7 +164,7 @@ func (f Fetcher) RoundTrip(req *http.Request) (*http.Response, error) {
 
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return nil, err
+		return nil, ExplainHeaderLimit(err)
 	}
 
 	resp.Body = http.MaxBytesReader(nil, resp.Body, f.MaxBytes)
