@@ -76,11 +76,12 @@ func Setup(mgr ctrl.Manager, opts Options) error {
 		Agents: opts.Agents,
 	}
 	schedules := &schedule.Reconciler{
-		Client:    mgr.GetClient(),
-		APIReader: mgr.GetAPIReader(),
-		Recorder:  eventRecorder,
-		Clock:     opts.Clock,
-		Agents:    opts.Agents,
+		Client:        mgr.GetClient(),
+		APIReader:     mgr.GetAPIReader(),
+		Recorder:      eventRecorder,
+		Clock:         opts.Clock,
+		Agents:        opts.Agents,
+		BucketMissing: opts.Bucket == nil,
 	}
 	resultOwners := &delegation.ResultOwnerReconciler{Client: mgr.GetClient(), APIReader: mgr.GetAPIReader()}
 	receiptPruner := &delegation.ReceiptPruner{

@@ -6,6 +6,7 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -59,6 +60,8 @@ type Reconciler struct {
 	Clock clock.PassiveClock
 	// Agents determines whether a schedule may use its RemoteAgent.
 	Agents *agentpool.Pool
+	// BucketMissing is true if no bucket is configured.
+	BucketMissing bool
 }
 
 // Reconcile brings the runs and the status of a schedule up to date.
@@ -102,14 +105,22 @@ func (r *Reconciler) syncRuns(ctx context.Context, sched *v1alpha1.DelegationSch
 		return ctrl.Result{}, err
 	}
 
-	usable, err := r.Agents.CanUse(ctx, sched.AgentKey(), sched.Namespace)
+	agent, err := r.getUsableAgent(ctx, sched)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	input.AgentMissing = !usable
+	input.AgentMissing = agent == nil
+	input.AgentNeedsAuthor = agent != nil && agent.Spec.PreventSelfApproval
+	input.BucketMissing = r.BucketMissing
 
 	for range maxPlans {
 		plan := schedule.Decide(input)
+		if plan.DryRun != nil {
+			input.Submitted = true
+			input.DryRunRefused = r.dryRun(ctx, plan.DryRun)
+			continue
+		}
+
 		if err := r.applyPlan(ctx, &input, plan); err != nil {
 			return ctrl.Result{}, err
 		}
@@ -118,10 +129,10 @@ func (r *Reconciler) syncRuns(ctx context.Context, sched *v1alpha1.DelegationSch
 			continue
 		}
 
-		if input.Refused != nil {
+		if refusal := cmp.Or(input.Refused, input.DryRunRefused); refusal != nil {
 			// Return an error so that the work queue retries with backoff. Even an invalid run may be accepted later,
 			// because Invalid is also the default reason of an admission policy.
-			return ctrl.Result{}, fmt.Errorf("creating a run: %s", input.Refused.Message)
+			return ctrl.Result{}, fmt.Errorf("creating a run: %s", refusal.Message)
 		}
 		if plan.Until.IsZero() {
 			return ctrl.Result{}, nil
@@ -130,6 +141,22 @@ func (r *Reconciler) syncRuns(ctx context.Context, sched *v1alpha1.DelegationSch
 	}
 
 	return ctrl.Result{}, fmt.Errorf("the schedule still has actions after %d plans", maxPlans)
+}
+
+// getUsableAgent returns the schedule's RemoteAgent, or nil if it doesn't exist or the namespace may not use it.
+func (r *Reconciler) getUsableAgent(
+	ctx context.Context, sched *v1alpha1.DelegationSchedule,
+) (*v1alpha1.RemoteAgent, error) {
+	usable, err := r.Agents.CanUse(ctx, sched.AgentKey(), sched.Namespace)
+	if err != nil || !usable {
+		return nil, err
+	}
+
+	agent := &v1alpha1.RemoteAgent{}
+	if err := r.Client.Get(ctx, sched.AgentKey(), agent); err != nil {
+		return nil, client.IgnoreNotFound(err)
+	}
+	return agent, nil
 }
 
 // applyPlan carries out a plan, and updates the input for the next one.

@@ -113,6 +113,7 @@ func (r *Reconciler) createRun(ctx context.Context, input *schedule.Input, run *
 		}
 	}
 
+	input.Submitted = true
 	if err := r.Client.Create(ctx, run); err != nil {
 		return r.handleCreateError(ctx, input, run, err)
 	}
@@ -135,9 +136,23 @@ func (r *Reconciler) handleCreateError(
 	case apierrors.IsConflict(err):
 		return err
 	default:
-		input.Refused = &schedule.Refusal{Message: textutil.CleanLine(err.Error()), Invalid: apierrors.IsInvalid(err)}
+		input.Refused = newRefusal(err)
 		return nil
 	}
+}
+
+// dryRun returns why the API server would refuse a run, or nil if it would accept it.
+func (r *Reconciler) dryRun(ctx context.Context, run *v1alpha1.Delegation) *schedule.Refusal {
+	// The cache never shows a dry run, so no later read may wait for it.
+	err := r.Client.Create(ctx, run, client.DryRunAll, client.DisableReadYourWritesConsistency)
+	if client.IgnoreAlreadyExists(err) == nil {
+		return nil
+	}
+	return newRefusal(err)
+}
+
+func newRefusal(err error) *schedule.Refusal {
+	return &schedule.Refusal{Message: textutil.CleanLine(err.Error()), Invalid: apierrors.IsInvalid(err)}
 }
 
 // addExistingRun adds the Delegation that already has the run's name to the input.

@@ -20,8 +20,19 @@ const maxIdleBlock = time.Hour
 
 // reportHealth sets the conditions of a schedule that is valid and not suspended. message describes the healthy case.
 func (p *planner) reportHealth(cron cronSchedule, message string) {
+	p.planDryRun(cron)
+	if p.DryRunRefused != nil {
+		p.setRefusedConditions(p.DryRunRefused, "a dry run of the next run")
+		return
+	}
+
 	if p.AgentMissing {
 		p.reportMissingAgent()
+		return
+	}
+
+	if problem := p.explainUnsendableRuns(); problem != "" {
+		p.setConditions(v1alpha1.ReasonInvalidSpec, "%s", problem)
 		return
 	}
 

@@ -89,18 +89,18 @@ func (p *planner) setRunAsksConditions(asking []*record.Summary) {
 	p.setConditions(v1alpha1.ReasonRunAsks, "%s", message)
 }
 
-// setRefusedConditions reports that the API server rejected the due run.
-func (p *planner) setRefusedConditions(due time.Time) {
-	if p.Refused.Invalid {
+// setRefusedConditions reports that the API server rejected the run with that label.
+func (p *planner) setRefusedConditions(refusal *Refusal, label string) {
+	if refusal.Invalid {
 		p.setConditions(v1alpha1.ReasonInvalidSpec,
 			"invalid run: the API server refuses %s, and the operator keeps trying: %s; "+
 				"correct spec.template, unless the cause is a temporary policy",
-			runLabel(due), p.Refused.Message)
+			label, refusal.Message)
 		return
 	}
 
 	p.setConditions(v1alpha1.ReasonWriteRefused,
-		"creation refused: %s could not be created, and the operator keeps trying: %s", runLabel(due), p.Refused.Message)
+		"creation refused: %s could not be created, and the operator keeps trying: %s", label, refusal.Message)
 }
 
 // hasFailureCondition reports whether the Ready condition shows a failure to create a run from the current spec.

@@ -6,16 +6,24 @@ package schedule
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"time"
 
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/expect"
+	"github.com/delegation-dev/delegation-operator/internal/message"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
+
+// maxAnnotationBytes is the API server's limit for all annotations of an object, less the room for a short journal.
+const maxAnnotationBytes = apivalidation.TotalAnnotationSizeLimitB - 1<<10
 
 // Placeholders use Go template syntax, but are expanded with regular expressions. text/template would let a tenant run
 // loops in the manager, and would reject text that contains unrelated braces.
@@ -37,21 +45,60 @@ func validateTemplate(schedule *v1alpha1.DelegationSchedule, at time.Time) error
 		return fmt.Errorf("expectation too large: spec.template.%w", err)
 	}
 
-	_, err := renderMessage(schedule, at)
-	return err
+	if err := validateAnnotations(schedule.Spec.Template.Metadata.Annotations); err != nil {
+		return err
+	}
+
+	rendered, err := renderMessage(schedule, at)
+	if err != nil {
+		return err
+	}
+
+	run := &v1alpha1.Delegation{}
+	run.Spec.JobSpec = schedule.Spec.Template.Spec
+	run.Spec.Message = rendered
+	return validateMessage(run)
+}
+
+// validateAnnotations checks that a run has room for its journal, without which nothing is sent.
+func validateAnnotations(annotations map[string]string) error {
+	size := 0
+	for key, value := range annotations {
+		size += len(key) + len(value)
+	}
+
+	if size > maxAnnotationBytes {
+		return fmt.Errorf("annotations too large: spec.template.metadata.annotations has more than %d KiB, "+
+			"which leaves a run no room for its journal; shorten or remove some", maxAnnotationBytes>>10)
+	}
+	return nil
+}
+
+// validateMessage checks that a run's message can be sent. Its inputs count as empty, because they may change.
+func validateMessage(run *v1alpha1.Delegation) error {
+	if forms.HasAnswer(run.Spec.Message) {
+		return errors.New("no run could be sent: spec.template.spec.message has the answer to an agent's form, " +
+			"which only a reply may send; remove that answer")
+	}
+
+	emptyInput := func(v1alpha1.ValueSource) (message.Value, error) { return message.Value{}, nil }
+	if _, err := message.Build(run, record.Envelope{}, emptyInput); err != nil {
+		return fmt.Errorf("no run could be sent: spec.template.%w", err)
+	}
+	return nil
 }
 
 // renderMessage returns the template's message with the placeholders in its text and data parts expanded.
 func renderMessage(schedule *v1alpha1.DelegationSchedule, at time.Time) (v1alpha1.MessageTemplate, error) {
-	message := *schedule.Spec.Template.Spec.Message.DeepCopy()
+	template := *schedule.Spec.Template.Spec.Message.DeepCopy()
 
 	zone, err := time.LoadLocation(ptr.Deref(schedule.Spec.TimeZone, defaultTimeZone))
 	if err != nil {
-		return message, fmt.Errorf("spec.timeZone: %w; use a name such as Europe/Berlin", err)
+		return template, fmt.Errorf("spec.timeZone: %w; use a name such as Europe/Berlin", err)
 	}
 	localTime := at.In(zone)
 
-	for i, part := range message.Parts {
+	for i, part := range template.Parts {
 		var rendered string
 		switch {
 		case part.Text != nil:
@@ -63,14 +110,14 @@ func renderMessage(schedule *v1alpha1.DelegationSchedule, at time.Time) (v1alpha
 		}
 
 		if badPlaceholder.MatchString(rendered) {
-			return message, fmt.Errorf("unsupported placeholder: in spec.template.spec.message.parts[%d], "+
+			return template, fmt.Errorf("unsupported placeholder: in spec.template.spec.message.parts[%d], "+
 				`write {{ .ScheduledTime }}, {{ .ScheduledTime.Format "2006-01-02" }}, `+
 				`or for the day before {{ (.ScheduledTime.AddDate 0 0 -1).Format "2006-01-02" }}. `+
 				`A format is Go's: write "2006-01-02 15:04" instead of "%%Y-%%m-%%d %%H:%%M" or "YYYY-MM-DD HH:mm"`, i)
 		}
 	}
 
-	return message, nil
+	return template, nil
 }
 
 func renderText(text string, at time.Time) string {

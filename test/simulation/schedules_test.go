@@ -46,7 +46,7 @@ var scheduleScenarios = map[string]func(*world){
 		w.changeFaults(func(f *faults) { f.runError = nil })
 
 		w.expectPhaseAfter(time.Minute, nightlyRun("report", 1), v1alpha1.PhaseWorking)
-		w.expectStalls("report", "Jan 1 02:00 InvalidSpec", "Jan 1 03:00 ends")
+		w.expectStalls("report", "Jan 1 00:00 InvalidSpec", "Jan 1 03:00 ends")
 	},
 	"schedule is stalled from replacing an unsent run until a run is sent": func(w *world) {
 		a := w.setUp(traits{})
