@@ -39,12 +39,12 @@ func TestWaitingJobDoesNotReadItsResultsAgain(t *testing.T) {
 		"for the retry of a member that has no text": func(f *fanIn) func() {
 			member := f.members[2]
 			member.Status.Artifacts[0].MediaType = "application/pdf"
-			f.UpdateStatus(member)
+			f.setStatus(member)
 
 			return func() {
 				member.Status.Artifacts[0].MediaType = ""
 				member.Status.TaskID = "retried"
-				f.UpdateStatus(member)
+				f.setStatus(member)
 			}
 		},
 		"for its start time": func(f *fanIn) func() {
@@ -67,6 +67,7 @@ func TestWaitingJobDoesNotReadItsResultsAgain(t *testing.T) {
 
 			for _, member := range f.members[:2] {
 				f.touch(member)
+				f.readCached(member)
 				f.reconcile(f.summary)
 			}
 			assert.Same(t, "the reads of members while it waits", f.memberReads, readsAtFirst)
@@ -135,7 +136,7 @@ func newFanIn(c *cluster) *fanIn {
 		member.Name = name
 		c.Create(member)
 		member.Status = newMember(name, v1alpha1.PhaseCompleted).Status
-		c.UpdateStatus(member)
+		f.setStatus(member)
 		f.members = append(f.members, member)
 	}
 
@@ -147,6 +148,12 @@ func newFanIn(c *cluster) *fanIn {
 		return apiReader.Get(ctx, key, o)
 	})
 	return f
+}
+
+// setStatus writes a job's status, and waits until the cache has it.
+func (f *fanIn) setStatus(d *v1alpha1.Delegation) {
+	f.UpdateStatus(d)
+	f.readCached(d)
 }
 
 func (f *fanIn) addNotesPart() {
@@ -164,13 +171,11 @@ func (f *fanIn) occupyContext() (release func()) {
 	earlier.Status.Phase = v1alpha1.PhaseWorking
 	earlier.Status.TaskID = "t-earlier"
 	earlier.Status.ContextID = "shared"
-	f.UpdateStatus(earlier)
-	f.readCached(earlier)
+	f.setStatus(earlier)
 
 	return func() {
 		earlier.Status.Phase = v1alpha1.PhaseCompleted
-		f.UpdateStatus(earlier)
-		f.readCached(earlier)
+		f.setStatus(earlier)
 	}
 }
 
@@ -180,7 +185,7 @@ func (f *fanIn) storeInConfigMap(member *v1alpha1.Delegation, content string) {
 	entry.Text = ""
 	entry.ConfigMapRefs = []v1alpha1.KeyReference{{Name: member.Name, Key: "k"}}
 	member.Status.Artifacts[0] = entry
-	f.UpdateStatus(member)
+	f.setStatus(member)
 }
 
 func (f *fanIn) configMap(name, content string) *corev1.ConfigMap {

@@ -19,6 +19,13 @@ var batchWaitScenarios = map[string]func(*world){
 
 		w.expectFewReadsForSummary(a)
 	},
+	"batch summary that waits for a send slot doesn't read its results at each wake-up": func(w *world) {
+		a := w.finishReviews(traits{holdsResponse: true, limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a.submit(books, script{Name: "ahead", Work: 50 * time.Second})
+		time.Sleep(time.Second)
+
+		w.expectFewReadsForSummary(a)
+	},
 	"batch summary that waits for the rate limit doesn't read its results at each wake-up": func(w *world) {
 		a := w.finishReviews(withDeclaredRate(6, traits{holdsResponse: true, lookup: v1alpha1.LookupNone}))
 		a.submitBatch(books, 6, script{Name: "ahead", Work: time.Second})
