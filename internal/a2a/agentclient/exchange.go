@@ -252,7 +252,7 @@ func transportErrorCode(ctx context.Context, err error, sent bool) wire.Code {
 	case ctx.Err() != nil:
 		return cancellationCode(ctx)
 	case sent:
-		return wire.CodeResponseLost
+		return lostResponseCode(err)
 	case errors.Is(err, egress.ErrDenied):
 		return wire.CodeEgressDenied
 	case errors.As(err, new(*egress.ProxyError)):
@@ -263,6 +263,20 @@ func transportErrorCode(ctx context.Context, err error, sent bool) wire.Code {
 		return wire.CodeConnectionFailed
 	default:
 		return wire.CodeTLSFailed
+	}
+}
+
+// lostResponseCode returns the code for a request that was sent, but whose response couldn't be read.
+func lostResponseCode(err error) wire.Code {
+	explained := egress.ExplainHeaderLimit(err)
+
+	switch {
+	case errors.Is(explained, egress.ErrHeadersTooLarge):
+		return wire.CodeHeadersTooLarge
+	case errors.Is(explained, egress.ErrHTTP2):
+		return wire.CodeHTTP2Error
+	default:
+		return wire.CodeResponseLost
 	}
 }
 

@@ -179,6 +179,8 @@ func isLocalStatus(err error, trailer metadata.MD) bool {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
 		return len(trailer) == 0
+	case codes.Internal:
+		return len(trailer) == 0 && lostResponseCode(err) == wire.CodeHeadersTooLarge
 	default:
 		return false
 	}
@@ -197,7 +199,7 @@ func (c *Client) failedGRPCCall(ctx context.Context, err error, sent bool, dialE
 	case ctx.Err() != nil:
 		resp.code = cancellationCode(ctx)
 	case sent:
-		resp.code = wire.CodeResponseLost
+		resp.code = lostResponseCode(err)
 	case c.url.Scheme == "https" && !strings.Contains(err.Error(), "ALPN"):
 		resp.code = wire.CodeTLSFailed
 	default:

@@ -33,7 +33,8 @@ func TestResponseWithLargeHeadersNamesTheLimit(t *testing.T) {
 
 			result := send(t, connect(t, agent))
 
-			checkOutcome(t, result, wire.Ambiguous, wire.CodeResponseLost)
+			assert.Same(t, "the outcome", result.Outcome, wire.Ambiguous)
+			assert.Contains(t, "the cause", wire.Cause(result.Code, ""), "headers above 64 KiB")
 			assert.Contains(t, "the detail", result.Detail, "headers exceed the limit of 64 KiB")
 		})
 	}

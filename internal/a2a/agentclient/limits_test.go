@@ -47,7 +47,7 @@ func TestEndlessResponses(t *testing.T) {
 				_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nX-Long: ")
 				_, _ = io.Copy(conn, endlessReader("x"))
 			}),
-			wantCode: "ResponseLost",
+			wantCode: "HeadersTooLarge",
 		},
 	}
 

@@ -49,6 +49,8 @@ var responseCauses = map[Code]string{
 	CodeTimeout:            "response timed out",
 	CodeResponseTruncated:  "response truncated",
 	CodeResponseTooLarge:   "response too large",
+	CodeHeadersTooLarge:    "response headers above 64 KiB",
+	CodeHTTP2Error:         "HTTP/2 error, or response headers above 64 KiB",
 	CodeInvalidResponse:    "invalid response",
 	CodeRedirected:         "request redirected",
 	CodeRelayedError:       "error relayed from another agent",

@@ -52,6 +52,8 @@ const (
 	CodeResponseLost       Code = "ResponseLost"
 	CodeResponseTruncated  Code = "ResponseTruncated"
 	CodeResponseTooLarge   Code = "ResponseTooLarge"
+	CodeHeadersTooLarge    Code = "HeadersTooLarge"
+	CodeHTTP2Error         Code = "HTTP2Error" // a frame is malformed, or the headers are far too large
 	CodeRedirected         Code = "Redirected"
 	CodeLoginRedirect      Code = "LoginRedirect"   // a call other than a message got a 302 or a 303
 	CodeIntercepted        Code = "Intercepted"     // a ping got another redirect, or a web page

@@ -47,6 +47,8 @@ var healthByCode = map[Code]Health{
 	CodeHTTP2Unavailable:   Down,
 	CodeTimeout:            Down,
 	CodeResponseLost:       Down,
+	CodeHeadersTooLarge:    Down,
+	CodeHTTP2Error:         Down,
 	CodeLoginRedirect:      Down,
 	CodeIntercepted:        Down,
 	CodeBadGateway:         Down,
