@@ -248,6 +248,11 @@ func (h *Health) markFailed(
 }
 
 func unreachableMessage(result wire.Result) string {
+	// The details of these codes are the operator's own words, and include the remedy.
+	if result.Code == wire.CodeHeadersTooLarge || result.Code == wire.CodeHTTP2Error {
+		return result.Detail
+	}
+
 	failure := wire.Cause(result.Code, result.Detail)
 	if result.Code == wire.CodeProxyFailed {
 		return failure + ": " + result.Detail
