@@ -48,9 +48,7 @@ To test whether the agent deduplicates or lists its tasks, use kubectl delegatio
 				return p.printObject(ra)
 			}
 
-			jobs, _, _ := p.listDelegations(ctx, "") // the user may be allowed to read only the agent
-			p.printf("%s", screen.Agent(p.prompt, ra, jobs, p.namespace, time.Now()))
-			p.suggestGrant(ra)
+			p.printAgent(ctx, ra)
 			return nil
 		}),
 		ValidArgsFunction: p.completeAgents(1),
@@ -58,6 +56,14 @@ To test whether the agent deduplicates or lists its tasks, use kubectl delegatio
 
 	p.bindReport(c)
 	return c
+}
+
+func (p *plugin) printAgent(ctx context.Context, ra *v1alpha1.RemoteAgent) {
+	// The user may be allowed to read only the agent.
+	jobs, _ := p.listRelated(ctx, cachedVersion, atAgent(ra.Name), inProgress())
+
+	p.printf("%s", screen.Agent(p.prompt, ra, jobs, p.namespace, time.Now()))
+	p.suggestGrant(ra)
 }
 
 func (p *plugin) listAgents() *cobra.Command {

@@ -18,12 +18,9 @@ import (
 
 const noFiles = cobra.ShellCompDirectiveNoFileComp
 
-// completeNames completes the names of the objects that match, or of all if matches is nil. most limits the number of
-// arguments unless it is 0.
-func completeNames[T client.Object](
-	p *plugin, list client.ObjectList, most int, matches func(T) bool,
-) cobra.CompletionFunc {
-	return func(c *cobra.Command, args []string, prefix string) (names []string, _ cobra.ShellCompDirective) {
+// completeNames completes the names that list returns. most limits the number of arguments unless it is 0.
+func (p *plugin) completeNames(most int, list func(context.Context) ([]string, error)) cobra.CompletionFunc {
+	return func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if most > 0 && len(args) >= most {
 			return nil, noFiles
 		}
@@ -33,30 +30,68 @@ func completeNames[T client.Object](
 
 		ctx, cancel := context.WithTimeout(c.Context(), 5*time.Second)
 		defer cancel()
-		if err := p.client.List(ctx, list, client.InNamespace(p.namespace)); err != nil {
+		names, err := list(ctx)
+		if err != nil {
 			return nil, noFiles
 		}
 
-		items, _ := meta.ExtractList(list) // fails only if it isn't a list
-		for _, item := range items {
-			name := item.(T).GetName()
-			eligible := matches == nil || matches(item.(T))
-			if eligible && strings.HasPrefix(name, prefix) && !slices.Contains(args, name) {
-				names = append(names, name)
-			}
-		}
-		return names, noFiles
+		slices.Sort(names)
+		return slices.DeleteFunc(names, func(name string) bool {
+			return !strings.HasPrefix(name, prefix) || slices.Contains(args, name)
+		}), noFiles
 	}
 }
 
+// completeDelegations completes the names of the Delegations that match, or of all if matches is nil.
 func (p *plugin) completeDelegations(most int, matches func(*v1alpha1.Delegation) bool) cobra.CompletionFunc {
-	return completeNames(p, &v1alpha1.DelegationList{}, most, matches)
+	return p.completeNames(most, func(ctx context.Context) (names []string, err error) {
+		candidates, err := p.listCandidates(ctx, matches)
+		for _, d := range candidates {
+			if matches == nil || matches(d) {
+				names = append(names, d.Name)
+			}
+		}
+		return names, err
+	})
+}
+
+// listCandidates returns the Delegations that may match. A completed one is only an outline, and is listed only if its
+// phase doesn't rule it out.
+func (p *plugin) listCandidates(
+	ctx context.Context, matches func(*v1alpha1.Delegation) bool,
+) ([]*v1alpha1.Delegation, error) {
+	if matches == nil {
+		return p.listOutlines(ctx, cachedVersion)
+	}
+
+	others, err := p.listRelated(ctx, cachedVersion, exceptPhases(v1alpha1.PhaseCompleted))
+	completed := &v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted}}
+	if err != nil || !matches(completed) {
+		return others, err
+	}
+
+	outlines, err := p.listOutlines(ctx, cachedVersion)
+	return union(others, outlines), err
 }
 
 func (p *plugin) completeAgents(most int) cobra.CompletionFunc {
-	return completeNames[client.Object](p, &v1alpha1.RemoteAgentList{}, most, nil)
+	return p.completeObjects(most, &v1alpha1.RemoteAgentList{})
 }
 
 func (p *plugin) completeSchedules() cobra.CompletionFunc {
-	return completeNames[client.Object](p, &v1alpha1.DelegationScheduleList{}, 0, nil)
+	return p.completeObjects(0, &v1alpha1.DelegationScheduleList{})
+}
+
+func (p *plugin) completeObjects(most int, list client.ObjectList) cobra.CompletionFunc {
+	return p.completeNames(most, func(ctx context.Context) (names []string, err error) {
+		if err := p.client.List(ctx, list, client.InNamespace(p.namespace)); err != nil {
+			return nil, err
+		}
+
+		items, err := meta.ExtractList(list)
+		for _, item := range items {
+			names = append(names, item.(client.Object).GetName())
+		}
+		return names, err
+	})
 }

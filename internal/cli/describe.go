@@ -4,7 +4,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -62,28 +61,40 @@ func (p *plugin) runDescribe(ctx context.Context, args []string) error {
 		return p.printObject(object)
 	}
 
-	all, _, listErr := p.listDelegations(ctx, "")
-	width := terminalWidth(p.Out)
-	now := time.Now()
-
 	switch object := object.(type) {
 	case *v1alpha1.Delegation:
-		if listErr != nil {
-			return listErr
-		}
-		p.printf("%s", screen.Describe(p.prompt, object, all, width, now))
-		p.suggestGrantForJob(ctx, object)
+		return p.printJob(ctx, object)
 	case *v1alpha1.DelegationSchedule:
-		if err := cmp.Or(listErr, p.refreshClaims(ctx, all...)); err != nil {
-			return err
-		}
-		p.printf("%s", screen.Schedule(p.prompt, object, all, width, now))
-	case *v1alpha1.RemoteAgent: // the user may be allowed to read only the agent
-		p.printf("%s", screen.Agent(p.prompt, object, all, p.namespace, now))
-		p.suggestGrant(object)
+		return p.printSchedule(ctx, object)
+	case *v1alpha1.RemoteAgent:
+		p.printAgent(ctx, object)
 	case *v1alpha1.DelegationReceipt:
-		p.printf("%s", screen.Receipt(object, now))
+		p.printf("%s", screen.Receipt(object, time.Now()))
 	}
+	return nil
+}
+
+func (p *plugin) printJob(ctx context.Context, d *v1alpha1.Delegation) error {
+	relatives, err := p.findConversation(ctx, d)
+	if err != nil {
+		return err
+	}
+
+	p.printf("%s", screen.Describe(p.prompt, d, relatives, terminalWidth(p.Out), time.Now()))
+	p.suggestGrantForJob(ctx, d)
+	return nil
+}
+
+func (p *plugin) printSchedule(ctx context.Context, s *v1alpha1.DelegationSchedule) error {
+	runs, err := p.findRuns(ctx, s)
+	if err != nil {
+		return err
+	}
+	if err := p.refreshClaims(ctx, runs...); err != nil {
+		return err
+	}
+
+	p.printf("%s", screen.Schedule(p.prompt, s, runs, terminalWidth(p.Out), time.Now()))
 	return nil
 }
 

@@ -35,12 +35,12 @@ func (d *draft) addResults(ctx context.Context, selector string) error {
 	if err := d.connect(); err != nil {
 		return err
 	}
-	selected, _, err := d.listDelegations(ctx, selector)
+	selected, err := d.listDelegations(ctx, query{labels: selector})
 	if err != nil {
 		return err
 	}
 
-	batch := &v1alpha1.ResultsReference{Delegations: memberNames(selected), MaxFailed: d.maxFailed}
+	batch := &v1alpha1.ResultsReference{Delegations: memberNames(selected.items), MaxFailed: d.maxFailed}
 	if err := checkBatchSize(batch, d.namespace); err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/fields"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -75,7 +75,12 @@ func (g *getCommand) run(ctx context.Context, names []string) error {
 		return g.runWatch(ctx, names)
 	}
 
-	group, err := g.findGroup(ctx, names)
+	selectors := g.selection.stateSelectors()
+	if g.exitCode { // it tells a group without failures from an empty group
+		selectors = nil
+	}
+
+	group, err := g.findGroup(ctx, names, selectors)
 	if err != nil {
 		return err
 	}
@@ -112,7 +117,7 @@ func (g *getCommand) printReplies(ctx context.Context, group []*v1alpha1.Delegat
 		g.warnOfNoMatch()
 	}
 
-	all, _, err := g.listDelegations(ctx, "")
+	all, err := g.listReplies(ctx, selected)
 	if err != nil {
 		return err
 	}
@@ -131,6 +136,13 @@ func (g *getCommand) printReplies(ctx context.Context, group []*v1alpha1.Delegat
 	return nil
 }
 
+func (g *getCommand) listReplies(ctx context.Context, jobs []*v1alpha1.Delegation) ([]*v1alpha1.Delegation, error) {
+	if len(jobs) == 0 {
+		return nil, nil
+	}
+	return g.listRelated(ctx, jobs[0].ResourceVersion, repliesTo(jobs...))
+}
+
 // withReplies adds the replies that the selected jobs have among all Delegations.
 func withReplies(selected, all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 	byKey := map[client.ObjectKey]*v1alpha1.Delegation{}
@@ -143,7 +155,7 @@ func withReplies(selected, all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 			continue
 		}
 
-		job := byKey[client.ObjectKey{Namespace: d.Namespace, Name: d.Spec.Continues.Name}]
+		job := byKey[jobKey(d)]
 		if job != nil && !state.IsForOtherJob(d, job) {
 			selected = append(selected, d)
 		}
@@ -187,33 +199,45 @@ func (g *getCommand) printByUrgency(ctx context.Context, list []*v1alpha1.Delega
 
 // countJobsAhead also counts the jobs that the user hasn't selected. It returns nil if the user may not list them.
 func (p *plugin) countJobsAhead(ctx context.Context, rows []*v1alpha1.Delegation) map[*v1alpha1.Delegation]int {
-	if !slices.ContainsFunc(rows, state.IsQueued) {
+	queued := filter(rows, state.IsQueued)
+	if len(queued) == 0 {
 		return nil
 	}
 
-	all, _, err := p.listDelegations(ctx, "")
+	selectors := []fields.Selector{notFinal()}
+	agent := queued[0].Spec.AgentRef.Name
+	if !slices.ContainsFunc(queued, func(d *v1alpha1.Delegation) bool { return d.Spec.AgentRef.Name != agent }) {
+		selectors = append(selectors, atAgent(agent))
+	}
+
+	all, err := p.withMatching(ctx, rows, selectors...)
 	if err != nil {
 		return nil
 	}
-
-	isRow := map[types.UID]bool{}
-	for _, d := range rows {
-		isRow[d.UID] = true
-	}
-
-	others := slices.DeleteFunc(all, func(d *v1alpha1.Delegation) bool { return isRow[d.UID] })
-	return state.JobsAhead(slices.Concat(rows, others), time.Now())
+	return state.JobsAhead(all, time.Now())
 }
 
 // exitWithOutcome returns the most severe exit code of the Delegations.
 func (p *plugin) exitWithOutcome(ctx context.Context, list []*v1alpha1.Delegation) error {
 	failure := p.refreshClaims(ctx, list...)
+
+	known := map[client.ObjectKey]*v1alpha1.Delegation{} // the jobs of a batch often wait for the same job
+	for _, d := range list {
+		known[client.ObjectKeyFromObject(d)] = d
+	}
+
 	find := func(namespace, name string) *v1alpha1.Delegation {
+		key := client.ObjectKey{Namespace: namespace, Name: name}
+		if d, ok := known[key]; ok {
+			return d
+		}
+
 		d, err := compose.Find(ctx, p.client, namespace, name)
 		if d != nil {
 			err = p.refreshClaims(ctx, d)
 		}
 		failure = cmp.Or(failure, err)
+		known[key] = d
 		return d
 	}
 

@@ -59,6 +59,11 @@ func (p *plugin) connect() error {
 	if err != nil {
 		return err
 	}
+	p.tables, err = newTableClient(config)
+	if err != nil {
+		return err
+	}
+
 	p.writer = p.client
 	if p.dryRun == "server" {
 		p.writer = client.NewDryRunClient(p.client)
@@ -99,10 +104,19 @@ func newClient(config *rest.Config) (client.WithWatch, error) {
 		m.Add(admissionregistrationv1.SchemeGroupVersion.WithKind(kind), meta.RESTScopeRoot)
 	}
 
-	// Requests are sequential, and some commands make one per object, so the client has no rate limit.
+	// Some commands make one request per object, and few at a time, so the client has no rate limit.
 	config.QPS = -1
 	config.UserAgent = v1alpha1.FieldManager
 
 	return client.NewWithWatch(config,
 		client.Options{Scheme: getScheme(), Mapper: m, FieldOwner: v1alpha1.FieldManager, FieldValidation: "Strict"})
+}
+
+func newTableClient(config *rest.Config) (rest.Interface, error) {
+	config = rest.CopyConfig(config)
+	config.APIPath = "/apis"
+	config.GroupVersion = &v1alpha1.GroupVersion
+	config.NegotiatedSerializer = clientgoscheme.Codecs.WithoutConversion()
+
+	return rest.RESTClientFor(config)
 }

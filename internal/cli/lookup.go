@@ -11,7 +11,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/fields"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -29,41 +29,17 @@ func (p *plugin) getDelegation(ctx context.Context, name string) (*v1alpha1.Dele
 	return d, p.client.Get(ctx, client.ObjectKey{Namespace: p.namespace, Name: trimKind(name)}, d)
 }
 
-// listDelegations also returns the options for a watch that continues the list.
-func (p *plugin) listDelegations(
-	ctx context.Context, selector string,
-) ([]*v1alpha1.Delegation, *client.ListOptions, error) {
-	parsed, err := labels.Parse(selector)
-	if err != nil {
-		return nil, nil, fmt.Errorf("--selector: %w; write KEY=VALUE", err)
-	}
-
-	options := &client.ListOptions{LabelSelector: parsed}
-	if !p.allNamespaces {
-		options.Namespace = p.namespace
-	}
-
-	list := &v1alpha1.DelegationList{}
-	if err := p.client.List(ctx, list, options); err != nil {
-		return nil, nil, err
-	}
-
-	var all []*v1alpha1.Delegation
-	for i := range list.Items {
-		all = append(all, &list.Items[i])
-	}
-
-	options.Raw = &metav1.ListOptions{ResourceVersion: list.ResourceVersion}
-	return all, options, nil
-}
-
-// findDelegations returns the named Delegations, or else those that -l and -A select.
-func (p *plugin) findDelegations(ctx context.Context, names []string) (list []*v1alpha1.Delegation, err error) {
+// findDelegations returns the named Delegations, or else at least those that -l, -A and the field selectors select.
+func (p *plugin) findDelegations(
+	ctx context.Context, names []string, selectors []fields.Selector,
+) ([]*v1alpha1.Delegation, error) {
 	if len(names) == 0 {
-		list, _, err = p.listDelegations(ctx, p.selection.labels)
-		return list, err
+		selected, err := p.listDelegations(ctx, query{labels: p.selection.labels, fields: selectors})
+		p.listings[selectionKey] = selected
+		return slices.Clone(selected.items), err
 	}
 
+	var list []*v1alpha1.Delegation
 	for _, name := range names {
 		d, err := p.getDelegation(ctx, name)
 		if err != nil {
@@ -93,14 +69,9 @@ func (p *plugin) dropFinishedReplies(list []*v1alpha1.Delegation) []*v1alpha1.De
 		return list
 	}
 
-	isSelected := map[client.ObjectKey]bool{}
-	for _, d := range list {
-		isSelected[client.ObjectKeyFromObject(d)] = true
-	}
-
+	selected := keysOf(list)
 	return slices.DeleteFunc(list, func(d *v1alpha1.Delegation) bool {
-		to := d.Spec.Continues
-		return to != nil && d.Status.Phase.Finished() && isSelected[client.ObjectKey{Namespace: d.Namespace, Name: to.Name}]
+		return d.Spec.Continues != nil && d.Status.Phase.Finished() && selected.Has(jobKey(d))
 	})
 }
 
@@ -130,13 +101,21 @@ func (p *plugin) refreshClaims(ctx context.Context, list ...*v1alpha1.Delegation
 	if err := p.dropVoidClaims(ctx, list...); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(list, state.HasOpenQuestion) {
+
+	asking := filter(list, state.HasOpenQuestion)
+	if len(asking) == 0 {
 		return nil
 	}
 
-	all, _, _ := p.listDelegations(ctx, "") // the user may be allowed to read only the named jobs
-	for _, d := range list {
-		*d = *state.WithPendingReply(d, all)
+	// The user may be allowed to read only the named jobs.
+	candidates, _ := p.listRelated(ctx, asking[0].ResourceVersion, repliesTo(asking...), inProgress())
+	replies := map[client.ObjectKey][]*v1alpha1.Delegation{}
+	for _, reply := range filter(candidates, state.IsUnfinishedReply) {
+		replies[jobKey(reply)] = append(replies[jobKey(reply)], reply)
+	}
+
+	for _, d := range asking {
+		*d = *state.WithPendingReply(d, replies[client.ObjectKeyFromObject(d)])
 	}
 	return nil
 }

@@ -9,12 +9,12 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/retention"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 )
 
 const pruneHelp = `Delete finished jobs, with their replies and their results in the cluster.
@@ -42,13 +42,10 @@ func (p *plugin) runPrune(ctx context.Context, names []string) error {
 		return err
 	}
 
-	// A dependent counts even if it isn't selected.
-	all, _, err := p.listDelegations(ctx, "")
+	candidates, err := p.findPruneCandidates(ctx, selected)
 	if err != nil {
 		return err
 	}
-
-	candidates := pruneCandidates(selected, all)
 	if len(candidates) == 0 {
 		p.note("Nothing to prune: no matching job has finished.")
 		return nil
@@ -60,7 +57,13 @@ func (p *plugin) runPrune(ctx context.Context, names []string) error {
 		}
 	}
 
-	index := indexDependents(all)
+	// A dependent counts even if it isn't selected.
+	dependents, err := p.listRelated(ctx, selected[0].ResourceVersion, notFinal())
+	if err != nil {
+		return err
+	}
+
+	index := indexDependents(dependents)
 	for _, d := range candidates {
 		err = errors.Join(err, p.pruneOne(ctx, d, index))
 	}
@@ -68,27 +71,36 @@ func (p *plugin) runPrune(ctx context.Context, names []string) error {
 	return err
 }
 
-// pruneCandidates returns the selected Delegations that have finished. It omits the replies whose job
-// exists, because the manager deletes them with that job.
-func pruneCandidates(selected, all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
-	existing := sets.New[client.ObjectKey]()
-	for _, d := range all {
-		existing.Insert(client.ObjectKeyFromObject(d))
-	}
+// findPruneCandidates returns the selected Delegations that have finished. It omits the replies whose job exists,
+// because the manager deletes them with that job.
+func (p *plugin) findPruneCandidates(
+	ctx context.Context, selected []*v1alpha1.Delegation,
+) ([]*v1alpha1.Delegation, error) {
+	listed := keysOf(slices.Concat(selected, p.listings[selectionKey].items))
 
 	var candidates []*v1alpha1.Delegation
 	for _, d := range selected {
-		job := d.Spec.Continues
-		if job != nil && existing.Has(client.ObjectKey{Namespace: d.Namespace, Name: job.Name}) {
+		if d.Status.CompletionTime == nil || !record.IsDone(d) {
+			continue
+		}
+		if d.Spec.Continues == nil {
+			candidates = append(candidates, d)
+			continue
+		}
+		if listed.Has(jobKey(d)) {
 			continue
 		}
 
-		if d.Status.CompletionTime != nil && record.IsDone(d) {
+		job, err := compose.Find(ctx, p.client, d.Namespace, d.Spec.Continues.Name)
+		if err != nil {
+			return nil, err
+		}
+		if job == nil {
 			candidates = append(candidates, d)
 		}
 	}
 
-	return candidates
+	return candidates, nil
 }
 
 func indexDependents(all []*v1alpha1.Delegation) retention.Index {

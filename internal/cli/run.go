@@ -19,6 +19,7 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
@@ -33,6 +34,8 @@ type plugin struct {
 	prompt state.Prompt
 	// hasReadStdin is true once a "-" argument has consumed standard input.
 	hasReadStdin bool
+	// listings holds the lists that the command has read, by their field selector or under selectionKey.
+	listings map[string]listing
 
 	flags  *genericclioptions.ConfigFlags
 	output *genericclioptions.PrintFlags
@@ -49,6 +52,8 @@ type plugin struct {
 
 	// The remaining fields are set by connect.
 	client client.WithWatch
+	// tables reads Delegations as a table, which the client can't.
+	tables rest.Interface
 	// writer is the client, as a dry run if the user asked for one.
 	writer           client.Client
 	namespace        string
@@ -83,7 +88,7 @@ func Run(
 
 func newPlugin(flags *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *plugin {
 	output := genericclioptions.NewPrintFlags("").WithTypeSetter(getScheme())
-	return &plugin{IOStreams: streams, flags: flags, output: output}
+	return &plugin{IOStreams: streams, flags: flags, output: output, listings: map[string]listing{}}
 }
 
 func (p *plugin) command(commandLine []string) *cobra.Command {

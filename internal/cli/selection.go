@@ -7,12 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/fields"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/utils/ptr"
 
@@ -120,7 +122,7 @@ func (p *plugin) selectTargets(ctx context.Context, names []string) ([]*v1alpha1
 		return nil, errors.New("no jobs are selected; specify NAME or -l SELECTOR, a filter such as --older-than, or --all")
 	}
 
-	list, err := p.findGroup(ctx, names)
+	list, err := p.findGroup(ctx, names, p.selection.stateSelectors())
 	if err != nil {
 		return nil, err
 	}
@@ -128,9 +130,16 @@ func (p *plugin) selectTargets(ctx context.Context, names []string) ([]*v1alpha1
 	return p.narrow(list), nil
 }
 
-// findGroup returns the Delegations that the names, -l and --agent select, whatever their state and age.
-func (p *plugin) findGroup(ctx context.Context, names []string) ([]*v1alpha1.Delegation, error) {
-	list, err := p.findDelegations(ctx, names)
+// findGroup returns the Delegations that the names, -l and --agent select, whatever their state and age. It may
+// omit those that the field selectors exclude.
+func (p *plugin) findGroup(
+	ctx context.Context, names []string, selectors []fields.Selector,
+) ([]*v1alpha1.Delegation, error) {
+	if p.selection.agent != "" {
+		selectors = append(selectors, atAgent(path.Base(p.selection.agent)))
+	}
+
+	list, err := p.findDelegations(ctx, names, selectors)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +190,7 @@ func (p *plugin) checkAgentFlag(ctx context.Context, agent string) (*missingAgen
 		return nil, nil // users of a shared agent may not be allowed to read it
 	}
 
-	all, _, err := p.listDelegations(ctx, "")
+	all, err := p.listRelated(ctx, cachedVersion, atAgent(path.Base(agent)))
 	hasJobs := slices.ContainsFunc(all, func(d *v1alpha1.Delegation) bool { return matchesAgent(agent, d) })
 	if err == nil && !hasJobs {
 		return nil, fmt.Errorf("--agent: %w", missing)
@@ -214,6 +223,18 @@ func (s *selection) hasFilter() bool {
 
 func (s *selection) selectsByState() bool {
 	return s.failed || len(s.phases) > 0
+}
+
+// stateSelectors excludes the completed jobs, which are most of a namespace, if the flags can't match one.
+func (s *selection) stateSelectors() []fields.Selector {
+	mayBeCompleted := func(name string) bool {
+		return name == string(v1alpha1.PhaseCompleted) || slices.Contains(state.Labels(), name)
+	}
+	if !s.selectsByState() || slices.ContainsFunc(s.phases, mayBeCompleted) {
+		return nil
+	}
+
+	return []fields.Selector{exceptPhases(v1alpha1.PhaseCompleted)}
 }
 
 func matchesAgent(agent string, d *v1alpha1.Delegation) bool {

@@ -13,11 +13,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -42,10 +39,17 @@ type watcher struct {
 
 	// seen holds the last known state of each Delegation, including deleted ones.
 	seen map[client.ObjectKey]*v1alpha1.Delegation
-	// replies holds the unfinished replies that exist, whether or not they are selected.
-	replies map[client.ObjectKey]*v1alpha1.Delegation
+	// replies holds the unfinished replies that exist, whether or not they are selected, by the key of their job.
+	replies map[client.ObjectKey][]*v1alpha1.Delegation
 	// rows has an entry for each selected Delegation.
 	rows map[client.ObjectKey]watchRow
+	// newestVersion is the highest resourceVersion in seen.
+	newestVersion string
+	// firstListing is a list that the command has already read, if the watch can start from that.
+	firstListing *listing
+
+	// inProgress is true if a selected Delegation has neither finished nor stopped for the user.
+	inProgress bool
 	// blockedSince is when all had settled with at least one blocked, and zero otherwise.
 	blockedSince time.Time
 	// lastActivity is when a selected Delegation last changed, or its agent was seen to be busy.
@@ -67,7 +71,7 @@ func (p *plugin) newWatcher(progress io.Writer) *watcher {
 		plugin:   p,
 		progress: progress,
 		seen:     map[client.ObjectKey]*v1alpha1.Delegation{},
-		replies:  map[client.ObjectKey]*v1alpha1.Delegation{},
+		replies:  map[client.ObjectKey][]*v1alpha1.Delegation{},
 		rows:     map[client.ObjectKey]watchRow{},
 	}
 }
@@ -97,7 +101,7 @@ func (p *plugin) runWatch(ctx context.Context, names []string) error {
 	ctx, cancel := p.applyTimeout(ctx)
 	defer cancel()
 
-	targets, err := p.findGroup(ctx, names)
+	targets, err := p.findGroup(ctx, names, p.selection.stateSelectors())
 	if hasTimedOut(ctx) {
 		return p.reportTimeout()
 	}
@@ -115,6 +119,8 @@ func (p *plugin) runWatch(ctx context.Context, names []string) error {
 	w.single = len(names) == 1
 	if len(names) > 0 || p.selection.hasFilter() {
 		w.restrictTo(targets...)
+	} else {
+		w.firstListing = new(p.listings[selectionKey])
 	}
 
 	return w.conclude(ctx, w.follow(ctx, targets...))
@@ -122,11 +128,7 @@ func (p *plugin) runWatch(ctx context.Context, names []string) error {
 
 // restrictTo replaces the selected Delegations.
 func (w *watcher) restrictTo(targets ...*v1alpha1.Delegation) {
-	w.only = sets.New[client.ObjectKey]()
-	for _, d := range targets {
-		w.only.Insert(client.ObjectKeyFromObject(d))
-	}
-
+	w.only = keysOf(targets)
 	maps.DeleteFunc(w.rows, func(key client.ObjectKey, _ watchRow) bool { return !w.only.Has(key) })
 }
 
@@ -152,7 +154,7 @@ func (w *watcher) conclude(ctx context.Context, err error) error {
 		return err
 	}
 
-	list, codes := w.outcomes()
+	list, codes := w.outcomes(w.oldestFirst())
 	w.printSummary(list)
 	if err := w.printLastStates(); err != nil {
 		return err
@@ -219,88 +221,27 @@ func (p *plugin) suggestWatch(awaited []*v1alpha1.Delegation) string {
 	return command
 }
 
-// follow shows the progress of the selected Delegations until all have settled.
-func (w *watcher) follow(ctx context.Context, targets ...*v1alpha1.Delegation) error {
-	w.lastActivity = time.Now()
-	defer w.endCountsLine()
-
-	for _, d := range targets {
-		w.record(d, false)
-	}
-
-	return wait.PollUntilContextCancel(ctx, time.Second, true, w.listAndWatch)
-}
-
-// listAndWatch returns true when all have settled, and false if the caller should try again.
-func (w *watcher) listAndWatch(ctx context.Context) (bool, error) {
-	list, options, err := w.listDelegations(ctx, w.selection.labels)
-	if err != nil {
-		return false, ignoreOutage(err)
-	}
-	if err := w.dropVoidClaims(ctx, list...); err != nil {
-		return false, ignoreOutage(err)
-	}
-
-	w.replace(list)
-	w.printChanges(ctx)
-	if w.hasSettled() {
-		return true, nil
-	}
-
-	stream, err := w.client.Watch(ctx, &v1alpha1.DelegationList{}, options)
-	if err != nil {
-		return false, ignoreOutage(err)
-	}
-	defer stream.Stop()
-
-	for !w.hasSettled() {
-		select {
-		case <-time.After(time.Second): // a grace period may have ended
-		case event := <-stream.ResultChan():
-			d, ok := event.Object.(*v1alpha1.Delegation)
-			if !ok { // the watch has ended or expired
-				return false, nil
-			}
-			w.record(d, event.Type == watch.Deleted)
-			w.updateBlockedSince()
-		}
-
-		w.printChanges(ctx)
-	}
-
-	return true, nil
-}
-
-// ignoreOutage returns nil for transient errors.
-func ignoreOutage(err error) error {
-	if apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {
-		return err
-	}
-
-	return nil
-}
-
-// replace records a complete list. Delegations that it lacks are marked as deleted.
+// replace records a complete list. Selected Delegations that it lacks are marked as deleted.
 func (w *watcher) replace(list []*v1alpha1.Delegation) {
 	clear(w.replies)
 	for key := range w.rows {
 		w.record(w.seen[key], true)
 	}
+
+	w.newestVersion = cachedVersion // the list is the latest state, even if a restore has lowered its versions
 	for _, d := range list {
 		w.record(d, false)
 	}
-
-	w.updateBlockedSince()
 }
 
 func (w *watcher) record(d *v1alpha1.Delegation, deleted bool) {
 	key := client.ObjectKeyFromObject(d)
 	previous := w.seen[key]
 	w.seen[key] = d
+	w.recordReply(d, deleted)
 
-	delete(w.replies, key)
-	if state.IsUnfinishedReply(d) && !deleted {
-		w.replies[key] = d
+	if !isOlder(d.ResourceVersion, w.newestVersion) {
+		w.newestVersion = d.ResourceVersion
 	}
 
 	selected := w.only == nil || w.only.Has(key)
@@ -314,31 +255,51 @@ func (w *watcher) record(d *v1alpha1.Delegation, deleted bool) {
 	}
 }
 
+func (w *watcher) recordReply(d *v1alpha1.Delegation, deleted bool) {
+	if d.Spec.Continues == nil {
+		return
+	}
+
+	job := jobKey(d)
+	w.replies[job] = slices.DeleteFunc(w.replies[job], func(reply *v1alpha1.Delegation) bool {
+		return reply.Name == d.Name
+	})
+	if state.IsUnfinishedReply(d) && !deleted {
+		w.replies[job] = append(w.replies[job], d)
+	}
+}
+
 // find returns the last known state of a Delegation, including its pending reply, or nil.
 func (w *watcher) find(namespace, name string) *v1alpha1.Delegation {
-	d := w.seen[client.ObjectKey{Namespace: namespace, Name: name}]
-	if d == nil || !state.HasOpenQuestion(d) {
-		return d
+	key := client.ObjectKey{Namespace: namespace, Name: name}
+	if w.seen[key] == nil {
+		return nil
 	}
-	return state.WithPendingReply(d, slices.Collect(maps.Values(w.replies)))
+	return state.WithPendingReply(w.seen[key], w.replies[key])
 }
 
 func (w *watcher) isDeleted(d *v1alpha1.Delegation) bool {
 	return w.rows[client.ObjectKeyFromObject(d)].deleted
 }
 
-func (w *watcher) oldestFirst() (list []*v1alpha1.Delegation) {
+// selected returns the selected Delegations in no particular order.
+func (w *watcher) selected() []*v1alpha1.Delegation {
+	list := make([]*v1alpha1.Delegation, 0, len(w.rows))
 	for key := range w.rows {
 		list = append(list, w.find(key.Namespace, key.Name))
 	}
+	return list
+}
 
+func (w *watcher) oldestFirst() []*v1alpha1.Delegation {
+	list := w.selected()
 	slices.SortFunc(list, state.CompareAge)
 	return list
 }
 
-// outcomes returns the selected Delegations and their exit codes.
-func (w *watcher) outcomes() (list []*v1alpha1.Delegation, codes []state.Code) {
-	list = w.dropFinishedReplies(w.oldestFirst())
+// outcomes returns those of the Delegations that count, and their exit codes.
+func (w *watcher) outcomes(selected []*v1alpha1.Delegation) (list []*v1alpha1.Delegation, codes []state.Code) {
+	list = w.dropFinishedReplies(selected)
 	for _, d := range list {
 		codes = append(codes, w.exitCode(d))
 	}
@@ -359,9 +320,11 @@ func (w *watcher) exitCode(d *v1alpha1.Delegation) state.Code {
 	return code
 }
 
-func (w *watcher) updateBlockedSince() {
-	_, codes := w.outcomes()
-	if slices.Contains(codes, state.Timeout) || !slices.Contains(codes, state.Blocked) {
+// assess determines whether a selected Delegation is in progress or blocked.
+func (w *watcher) assess() {
+	_, codes := w.outcomes(w.selected())
+	w.inProgress = slices.Contains(codes, state.Timeout)
+	if w.inProgress || !slices.Contains(codes, state.Blocked) {
 		w.blockedSince = time.Time{}
 		return
 	}
@@ -369,12 +332,12 @@ func (w *watcher) updateBlockedSince() {
 	w.blockedSince = cmp.Or(w.blockedSince, time.Now())
 }
 
-// hasSettled reports whether nothing is in progress, and the grace period of blocked Delegations has ended.
+// hasSettled reports whether nothing was in progress at the last assessment, and the grace period of blocked
+// Delegations has ended.
 func (w *watcher) hasSettled() bool {
 	if !w.blockedSince.IsZero() {
 		return time.Since(w.blockedSince) >= blockedGrace
 	}
 
-	_, codes := w.outcomes()
-	return !slices.Contains(codes, state.Timeout)
+	return !w.inProgress
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/fields"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -21,20 +22,18 @@ import (
 const maxLines = 5
 
 // printChanges prints a line for each Delegation that has changed, or the counts if there are many Delegations.
-func (w *watcher) printChanges(ctx context.Context) {
-	list := w.oldestFirst()
-	w.warnOfSilentManager(ctx, list)
+func (w *watcher) printChanges() {
 	if w.isForProgram() {
 		return
 	}
 
 	now := time.Now()
-	if len(list) > maxLines {
-		w.printCounts(screen.CountPhases(slices.DeleteFunc(list, w.isDeleted)), now)
+	if len(w.rows) > maxLines {
+		w.printCounts(screen.CountPhases(slices.DeleteFunc(w.selected(), w.isDeleted)), now)
 		return
 	}
 
-	for _, d := range list {
+	for _, d := range w.oldestFirst() {
 		w.printLine(d, now)
 	}
 }
@@ -86,19 +85,26 @@ func (w *watcher) endCountsLine() {
 }
 
 // warnOfSilentManager warns once if the operator has left a new or edited Delegation unprocessed for too long.
-func (w *watcher) warnOfSilentManager(ctx context.Context, list []*v1alpha1.Delegation) {
+func (w *watcher) warnOfSilentManager(ctx context.Context) {
+	if w.warnedOfManager || time.Since(w.lastActivity) < screen.SilentManagerGrace {
+		return
+	}
+
 	isOverdue := func(d *v1alpha1.Delegation) bool {
 		unprocessed := d.Status.ObservedGeneration != d.Generation && !record.IsFinished(d) && !w.isDeleted(d)
 		return unprocessed && time.Since(w.lastActivity) >= screen.ManagerGrace(d)
 	}
 
-	overdue := slices.IndexFunc(list, isOverdue)
-	if w.warnedOfManager || overdue < 0 {
+	list := w.selected()
+	overdue := filter(list, isOverdue)
+	if len(overdue) == 0 {
 		return
 	}
 
-	all, _, _ := w.listDelegations(ctx, "") // if that fails, the watched Delegations have to do
-	if state.BusyAgents(slices.Concat(list, all), time.Now()).Has(list[overdue].AgentKey()) {
+	oldest := slices.MinFunc(overdue, state.CompareAge)
+	sending := query{fields: []fields.Selector{keepingAgentBusy(oldest)}, notOlderThan: w.newestVersion}
+	others, _ := w.listDelegations(ctx, sending) // if that fails, the watched Delegations have to do
+	if state.BusyAgents(slices.Concat(list, others.items), time.Now()).Has(oldest.AgentKey()) {
 		w.lastActivity = time.Now()
 		return
 	}
@@ -106,7 +112,7 @@ func (w *watcher) warnOfSilentManager(ctx context.Context, list []*v1alpha1.Dele
 	w.warnedOfManager = true
 	w.endCountsLine()
 	w.note("warning: no manager has responded for %s. The work is stored, and continues when a manager runs. "+
-		"To find the cause: %s", screen.ManagerGrace(list[overdue]), w.suggestCheck())
+		"To find the cause: %s", screen.ManagerGrace(oldest), w.suggestCheck())
 }
 
 // printSummary prints what didn't complete, and the commands to run next. It also does so with -o, since nothing else

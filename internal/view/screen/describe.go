@@ -24,13 +24,13 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-// Describe returns d's conversation, followed by the next step. all must hold the Delegations of d's namespace.
-// Text is wrapped at width columns, unless width is zero.
+// Describe returns d's conversation, followed by the next step. all must hold the conversation, and what
+// [state.NextStep] needs. Text is wrapped at width columns, unless width is zero.
 func Describe(
 	prompt state.Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation, width int, now time.Time,
 ) string {
 	step := NextStep(prompt, d, all)
-	if isIgnored(d, now) && !state.BusyAgents(all, now).Has(d.AgentKey()) {
+	if IsIgnored(d, now) && !state.BusyAgents(all, now).Has(d.AgentKey()) {
 		step = state.Step{
 			Advice:  "Find out why no manager has responded",
 			Command: prompt.Command("check", &metav1.ObjectMeta{Namespace: d.Namespace}),

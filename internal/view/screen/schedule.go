@@ -20,8 +20,8 @@ import (
 // recentRuns is the number of runs that Schedule lists.
 const recentRuns = 10
 
-// Schedule describes a schedule and its latest runs, followed by the next step. all must hold the Delegations
-// of its namespace. The runs are fitted into width columns, unless width is zero.
+// Schedule describes a schedule and its latest runs, followed by the next step. all must hold the runs, their
+// relatives and the jobs in their queue. The runs are fitted into width columns, unless width is zero.
 func Schedule(
 	prompt state.Prompt, s *v1alpha1.DelegationSchedule, all []*v1alpha1.Delegation, width int, now time.Time,
 ) string {

@@ -58,6 +58,11 @@ func EffectiveExitCode(d *v1alpha1.Delegation, find Finder) Code {
 	return effectiveExitCode(d, find, sets.New[string]())
 }
 
+// HasOwnExitCode reports whether no other Delegation can affect the exit code of a job while it is in this state.
+func HasOwnExitCode(job *v1alpha1.Delegation) bool {
+	return !IsAsking(job) && job.Status.Reason() != v1alpha1.ReasonWaitingForDelegation
+}
+
 func effectiveExitCode(d *v1alpha1.Delegation, find Finder, visited sets.Set[string]) Code {
 	if visited.Has(d.Name) { // dependencies can form a cycle
 		return Timeout

@@ -22,7 +22,8 @@ type Step struct {
 }
 
 // NextStep returns the one step that moves a Delegation forward. The step may apply to a related Delegation, such as a
-// stuck reply or a failed dependency, so all should hold the Delegations of d's namespace.
+// stuck reply or a failed dependency, so all must hold d's relatives. They are the Delegations that d reaches through
+// [RelatedNames] and replies and, if one of those waits for its context, the namespace's unfinished Delegations.
 //
 // It never reads a condition's message, because an agent can influence that.
 func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step {
@@ -36,7 +37,7 @@ func NextStep(p Prompt, d *v1alpha1.Delegation, all []*v1alpha1.Delegation) Step
 		return Step{"The job has ended without this reply, so cancel the reply", p.Command("cancel", d)}
 	case isContextBlocked(d, all):
 		return Step{"If the context stays busy, cancel this job and create one in another", p.Command("cancel", d)}
-	case isBatchBeyondRetry(d, MapByName(all)):
+	case isBatchBeyondRetry(d, all):
 		return p.endStep(d, "Retries can't provide enough results, so this needs a higher maxFailed. To replace it")
 	case !record.IsFinished(d):
 		return p.unfinishedStep(d)
@@ -86,13 +87,12 @@ func DependsOnDeclinedJob(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) bo
 
 // rootCause follows the chain of Delegations that d is waiting for, and returns its last member.
 func rootCause(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha1.Delegation {
-	byName := MapByName(all)
 	visited := sets.New[string]() // dependencies can form a cycle
 
 	for {
 		visited.Insert(d.Name)
 
-		next := cmp.Or(pendingReply(d, all), blocker(d, byName))
+		next := cmp.Or(pendingReply(d, all), blocker(d, all))
 		if next == nil || visited.Has(next.Name) {
 			return d
 		}
@@ -128,13 +128,13 @@ func pendingReply(job *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha
 }
 
 // blocker returns the job that has to make progress before d can, or nil.
-func blocker(d *v1alpha1.Delegation, byName map[string]*v1alpha1.Delegation) *v1alpha1.Delegation {
-	if record.IsFinished(d) || NeedsDecision(d) || isBatchBeyondRetry(d, byName) {
+func blocker(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha1.Delegation {
+	if record.IsFinished(d) || NeedsDecision(d) || isBatchBeyondRetry(d, all) {
 		return nil
 	}
 
 	if target := d.Spec.Continues; target != nil {
-		if job := byName[target.Name]; job != nil && (isTaskStuck(job) || NeedsDecision(job)) {
+		if job := findByName(all, target.Name); job != nil && (isTaskStuck(job) || NeedsDecision(job)) {
 			return job
 		}
 		return nil
@@ -145,6 +145,7 @@ func blocker(d *v1alpha1.Delegation, byName map[string]*v1alpha1.Delegation) *v1
 		return nil
 	}
 
+	byName := MapByName(all)
 	var blockers []*v1alpha1.Delegation
 	for _, name := range dependencies(d) {
 		other := byName[name]
@@ -185,7 +186,7 @@ func isObsoleteReply(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) bool {
 		return false
 	}
 
-	job := MapByName(all)[d.Spec.Continues.Name]
+	job := findByName(all, d.Spec.Continues.Name)
 	return job != nil && record.IsFinished(job) && NeedsCorrection(d)
 }
 

@@ -1,0 +1,78 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// listOutlines returns the namespace's Delegations with only their name, phase, spec.continues.name and spec.refines.
+// They come from the table that kubectl get prints, which is a twentieth of the size of the objects. That is the
+// cheapest way to find refinements, because a selectable field can't be in an array.
+func (p *plugin) listOutlines(ctx context.Context, notOlderThan string) ([]*v1alpha1.Delegation, error) {
+	table, err := p.getTable(ctx, notOlderThan)
+	if err != nil {
+		return nil, err
+	}
+
+	isRefines := func(column metav1.TableColumnDefinition) bool { return column.Name == "Refines" }
+	if !slices.ContainsFunc(table.ColumnDefinitions, isRefines) { // the CRD is from an earlier release
+		return p.listRelated(ctx, notOlderThan)
+	}
+
+	return parseOutlines(table, p.namespace)
+}
+
+func (p *plugin) getTable(ctx context.Context, notOlderThan string) (*metav1.Table, error) {
+	result := p.tables.Get().Namespace(p.namespace).Resource("delegations").
+		SetHeader("Accept", "application/json;as=Table;v=v1;g=meta.k8s.io").
+		Param("includeObject", string(metav1.IncludeNone)).
+		Param("resourceVersion", notOlderThan).
+		Param("resourceVersionMatch", string(metav1.ResourceVersionMatchNotOlderThan)).
+		Do(ctx)
+	if err := result.Error(); err != nil {
+		return nil, err
+	}
+
+	body, _ := result.Raw() // its error is the one above
+	table := &metav1.Table{}
+	return table, json.Unmarshal(body, table)
+}
+
+func parseOutlines(table *metav1.Table, namespace string) ([]*v1alpha1.Delegation, error) {
+	columns := map[string]int{}
+	for i, column := range table.ColumnDefinitions {
+		columns[column.Name] = i
+	}
+
+	var outlines []*v1alpha1.Delegation
+	for _, row := range table.Rows {
+		cell := func(column string) string {
+			text, _ := row.Cells[columns[column]].(string) // it is nil if the field is absent
+			return text
+		}
+
+		d := &v1alpha1.Delegation{}
+		d.Namespace = namespace
+		d.Name = cell("Name")
+		d.Status.Phase = v1alpha1.Phase(cell("Phase"))
+		if job := cell("Continues"); job != "" {
+			d.Spec.Continues = &v1alpha1.QuestionReference{Name: job}
+		}
+		if refines := cell("Refines"); refines != "" {
+			if err := json.Unmarshal([]byte(refines), &d.Spec.Refines); err != nil {
+				return nil, err
+			}
+		}
+		outlines = append(outlines, d)
+	}
+
+	return outlines, nil
+}
