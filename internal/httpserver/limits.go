@@ -16,16 +16,13 @@ import (
 	"golang.org/x/net/netutil"
 )
 
-// maxHeaderFields limits the header fields that reach a handler. A reverse proxy copies the header several times, which
-// would multiply the cost of thousands of tiny fields.
-const maxHeaderFields = 200
-
 // Limits bounds the memory that a server spends on connections and request headers. Choose the two values together:
 // once parsed, a header of very short fields takes about 30 times its size, on every connection.
 type Limits struct {
 	// Connections is the maximum number of open connections. Additional clients wait in the kernel's accept queue.
 	Connections int
-	// HeaderBytes is the maximum size of a request header. Larger headers are rejected with HTTP 431.
+	// HeaderBytes is the maximum size of a request header. Larger headers are rejected with HTTP 431. The
+	// response names the limit, except over TLS.
 	HeaderBytes int
 }
 
@@ -44,22 +41,7 @@ func Limit(server *http.Server, listener net.Listener, limits Limits) net.Listen
 	server.Protocols.SetHTTP1(true)
 
 	limitKeepAlives(server, limits.Connections/2)
-	return netutil.LimitListener(listener, limits.Connections)
-}
-
-func limitHeaderFields(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fields := 0
-		for _, values := range r.Header {
-			fields += len(values)
-		}
-		if fields > maxHeaderFields {
-			http.Error(w, "the request has too many header fields", http.StatusRequestHeaderFieldsTooLarge)
-			return
-		}
-
-		next.ServeHTTP(w, r)
-	})
+	return explainLargeHeaders(netutil.LimitListener(listener, limits.Connections), limits.HeaderBytes)
 }
 
 // limitKeepAlives declines keep-alive while more than threshold connections are open, so that idle connections don't

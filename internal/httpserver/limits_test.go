@@ -70,16 +70,30 @@ func TestStreamOutlastsTheTimeouts(t *testing.T) {
 	})
 }
 
-func TestOversizedHeadersAreRejected(t *testing.T) {
-	for name, fields := range map[string]string{
-		"too many bytes":  "A: " + strings.Repeat("x", 16<<10) + "\r\n",
-		"too many fields": strings.Repeat("A: x\r\n", 201),
-	} {
+func TestRefusalOfOversizedHeadersNamesTheLimit(t *testing.T) {
+	tests := map[string]struct {
+		fields string
+		want   string
+	}{
+		"too many bytes": {
+			fields: "A: " + strings.Repeat("x", 16<<10) + "\r\n",
+			want:   "larger than 8 KiB",
+		},
+		"too many fields": {
+			fields: strings.Repeat("A: x\r\n", 201),
+			want:   "more than 200 header fields",
+		},
+	}
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				conn := send(t, startServer(t), "GET / HTTP/1.1\r\nHost: a\r\n"+fields+"\r\n")
+				conn := send(t, startServer(t), "GET / HTTP/1.1\r\nHost: a\r\n"+tc.fields+"\r\n")
 
-				requireResponse(t, conn, http.StatusRequestHeaderFieldsTooLarge)
+				body := requireResponse(t, conn, http.StatusRequestHeaderFieldsTooLarge)
+
+				if !strings.Contains(body, tc.want) {
+					t.Errorf("the response is %q, want %q in it", body, tc.want)
+				}
 			})
 		})
 	}
