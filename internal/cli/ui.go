@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/internal/httpserver"
+	"github.com/delegation-dev/delegation-operator/internal/kube/streamlist"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/web"
 )
@@ -88,6 +89,13 @@ func (u *uiCommand) run(ctx context.Context) error {
 
 // newLocalHandler returns a web UI that uses the kubeconfig's credentials, and prints its login address.
 func (u *uiCommand) newLocalHandler(ctx context.Context, host string) (http.Handler, error) {
+	configure := u.flags.WrapConfigFn
+	u.flags.WrapConfigFn = func(config *rest.Config) *rest.Config {
+		config = configure(config)
+		streamlist.Wrap(config)
+		return config
+	}
+
 	if err := u.connect(); err != nil {
 		return nil, err
 	}
@@ -120,6 +128,7 @@ func (u *uiCommand) newSharedHandler(host string) (http.Handler, error) {
 	clientFor := func(token string) (client.WithWatch, error) {
 		user := rest.AnonymousClientConfig(config) // drops the kubeconfig's credentials
 		user.BearerToken = token
+		streamlist.Wrap(user)
 		return newClient(user)
 	}
 

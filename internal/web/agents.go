@@ -21,17 +21,20 @@ type agentRow struct {
 }
 
 func (v *visit) showAgents(ctx context.Context) error {
-	var agents v1alpha1.RemoteAgentList
-	if err := v.client.List(ctx, &agents, client.InNamespace(v.Namespace)); err != nil {
+	agents, err := v.open(ctx, agentKind)
+	if err != nil {
 		return err
 	}
 
-	all := v.index.list()
+	counts := v.index.countsByAgent()
 
 	var unhealthy, healthy []agentRow
-	for _, agent := range agents.Items {
-		usesAgent := func(d *v1alpha1.Delegation) bool { return d.AgentKey() == client.ObjectKeyFromObject(&agent) }
-		row := agentRow{RemoteAgent: &agent, Health: state.AgentHealth(&agent), Groups: groupByStage(all, usesAgent)}
+	for _, agent := range listByName[*v1alpha1.RemoteAgent](agents) {
+		row := agentRow{
+			RemoteAgent: agent,
+			Health:      state.AgentHealth(agent),
+			Groups:      counts[client.ObjectKeyFromObject(agent)],
+		}
 
 		if row.Health.Healthy {
 			healthy = append(healthy, row)

@@ -6,7 +6,6 @@ package web
 import (
 	"context"
 	"slices"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -35,17 +34,23 @@ type conversation struct {
 }
 
 func (v *visit) showConversation(ctx context.Context) error {
-	named, err := v.getDelegation(ctx, v.Request.PathValue("name"))
+	name := v.Request.PathValue("name")
+	if unchanged := v.setVersion(v.conversationVersion(name)); unchanged {
+		return v.sendNotModified()
+	}
+
+	named, err := v.getDelegation(ctx, name)
 	if err != nil {
 		return err
 	}
 
 	// A revision that was just created may not be in the index yet.
-	all := slices.DeleteFunc(v.index.list(), func(d *v1alpha1.Delegation) bool { return d.Name == named.Name })
-	all = append(all, named)
+	relatives := v.index.relatives(append(state.Targets(named), name)...)
+	relatives = slices.DeleteFunc(relatives, func(d *v1alpha1.Delegation) bool { return d.Name == name })
+	relatives = append(relatives, named)
 
-	summaries := listConversation(all, named.Name)
-	members, omitted, err := v.readMembers(ctx, summaries, named.Name)
+	summaries := listConversation(relatives, name)
+	members, omitted, err := v.readMembers(ctx, summaries, named)
 	if err != nil {
 		return err
 	}
@@ -53,13 +58,13 @@ func (v *visit) showConversation(ctx context.Context) error {
 	page := conversation{
 		First:     summaries[0],
 		Job:       jobOf(named, members),
-		Queue:     describeQueue(named, state.JobsAhead(all, time.Now())),
+		Queue:     v.queuePosition(named),
 		Offer:     v.offerActions(ctx, named, "conversation"),
-		Turns:     timeline(members, state.MapByName(listWaiting(all))),
+		Turns:     timeline(members, state.MapByName(listWaiting(relatives))),
 		Omitted:   omitted,
 		Revisable: lastCompletedJob(members),
 	}
-	page.RevisionName = compose.RefinementName(page.Revisable, all)
+	page.RevisionName = v.revisionName(page.Revisable, relatives)
 
 	// Load the latest results first, in case the page runs out of room.
 	for i, t := range slices.Backward(page.Turns) {
@@ -67,6 +72,47 @@ func (v *visit) showConversation(ctx context.Context) error {
 	}
 
 	return v.render("conversation", jobTitle(page.First), page)
+}
+
+// conversationVersion returns nil if the Delegation isn't in the index.
+func (v *visit) conversationVersion(name string) pageVersion {
+	named := v.index.find(name)
+	if named == nil {
+		return nil
+	}
+
+	relatives := v.index.relatives(name)
+	members := listConversation(relatives, name)
+
+	version := pageVersion{
+		name,
+		v.queuePosition(named),
+		jobDurationAt(jobOf(named, members), coarseNow()),
+		v.revisionName(lastCompletedJob(members), relatives),
+	}
+	version.addDelegations(members...)
+	return version
+}
+
+// queuePosition looks at the other jobs only if this one is queued.
+func (v *visit) queuePosition(d *v1alpha1.Delegation) string {
+	if !state.IsQueued(d) {
+		return ""
+	}
+	return describeQueue(d, v.index.jobsAhead())
+}
+
+// revisionName returns a name for a revision that neither a relative nor any other job has.
+func (v *visit) revisionName(target string, relatives []*v1alpha1.Delegation) string {
+	taken := slices.Clone(relatives)
+	for {
+		name := compose.RefinementName(target, taken)
+		other := v.index.find(name)
+		if other == nil {
+			return name
+		}
+		taken = append(taken, other)
+	}
 }
 
 // listConversation returns the jobs of a conversation, oldest first, each followed by its replies.
@@ -96,15 +142,21 @@ func listConversation(all []*v1alpha1.Delegation, name string) []*v1alpha1.Deleg
 
 // readMembers reads as many complete Delegations as fit on the page, always including the named one.
 func (v *visit) readMembers(
-	ctx context.Context, summaries []*v1alpha1.Delegation, name string,
+	ctx context.Context, summaries []*v1alpha1.Delegation, named *v1alpha1.Delegation,
 ) (members []*v1alpha1.Delegation, omitted int, err error) {
+	name := named.Name
 	count := min(len(summaries), pageSize)
 	omitted = len(summaries) - count
 	start := min(omitted, slices.IndexFunc(summaries, func(d *v1alpha1.Delegation) bool { return d.Name == name }))
 
 	loadedBytes := 0
 	for _, summary := range summaries[start : start+count] {
-		if loadedBytes > maxConversationBytes && summary.Name != name {
+		if summary.Name == name {
+			loadedBytes += estimateBytes(named)
+			members = append(members, named)
+			continue
+		}
+		if loadedBytes > maxConversationBytes {
 			omitted++
 			continue
 		}

@@ -5,12 +5,16 @@ package web
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
+
+var errFormTooLarge = apierrors.NewRequestEntityTooLargeError(
+	fmt.Sprintf("the web UI accepts forms of up to %d MiB, after URL encoding", maxFormBytes>>20))
 
 type errorPage struct {
 	Cause  string
@@ -46,6 +50,8 @@ func explainStatus(status int) (title, remedy string) {
 		return "You may not read this", "Ask an administrator for the view role in this namespace."
 	case http.StatusNotFound, http.StatusBadRequest:
 		return "Not found", "Check the address. The object may have been deleted."
+	case http.StatusRequestEntityTooLarge:
+		return "Nothing was sent, because the form is too large", "Go back and shorten the text."
 	default:
 		return "The cluster can't be read", "Reload the page to try again."
 	}

@@ -160,7 +160,7 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 			id:        entry.Name,
 			mediaType: entry.MediaType,
 			expired:   entry.Expired,
-			read:      func() ([]byte, error) { return reader.Read(ctx, entry) },
+			read:      func() ([]byte, error) { return v.readResult(ctx, reader, entry) },
 		})
 	}
 
@@ -173,6 +173,14 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 	}
 
 	return files, nil
+}
+
+func (v *visit) readResult(ctx context.Context, reader *results.Reader, entry v1alpha1.ArtifactStatus) ([]byte, error) {
+	content, err := reader.Read(ctx, entry)
+	if !entry.Expired && !entry.Truncated {
+		v.noteReadError(err)
+	}
+	return content, err
 }
 
 func storedResults(d *v1alpha1.Delegation, source string) v1alpha1.Results {

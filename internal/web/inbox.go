@@ -42,18 +42,21 @@ type queueEntry struct {
 }
 
 func (v *visit) showInbox(ctx context.Context) error {
-	all := v.index.list()
-	waitingHere := listWaiting(all)
+	waitingHere := v.index.waiting()
 	open := openQueues(slices.Concat(waitingHere, v.waitingElsewhere))
 	page := inbox{
-		Queues:          append(open, repliedQueue(all, waitingHere)),
+		Queues:          append(open, repliedQueue(v.index, waitingHere)),
 		ShowsNamespaces: len(v.waitingElsewhere) > 0,
 	}
 
 	// page.js passes the item on display, so that a refresh doesn't advance to the next one.
 	name := cmp.Or(v.Request.PathValue("name"), v.Request.Form.Get("item"), firstName(open, v.Namespace))
+	if unchanged := v.setVersion(v.inboxVersion(ctx, page, name)); unchanged {
+		return v.sendNotModified()
+	}
+
 	if name != "" {
-		selected, err := v.readItem(ctx, name, all)
+		selected, err := v.readItem(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -61,6 +64,40 @@ func (v *visit) showInbox(ctx context.Context) error {
 	}
 
 	return v.render("inbox", "Waiting for you", page)
+}
+
+// inboxVersion covers the queues and the item, whose name may be empty. It returns nil if the item is unknown.
+func (v *visit) inboxVersion(ctx context.Context, page inbox, name string) pageVersion {
+	version := pageVersion{name, page.ShowsNamespaces, v.InboxIncomplete}
+	for _, q := range page.Queues {
+		version.add(q.Count)
+		for _, entry := range q.Entries {
+			version.addDelegations(entry.Delegation)
+			version.add(entry.Text, ageAt(entry.Since, coarseNow()))
+		}
+	}
+	if name == "" {
+		return version
+	}
+
+	summary := v.index.find(name)
+	if summary == nil {
+		return nil
+	}
+
+	version.addDelegations(v.index.relatives(name)...)
+	if !state.NeedsCorrection(summary) {
+		return version
+	}
+
+	// The advice depends on the jobs whose results the message includes, and a summary doesn't name them.
+	d, err := v.getDelegation(ctx, name)
+	if err != nil {
+		return nil
+	}
+
+	version.add(v.adviseCorrection(d))
+	return version
 }
 
 // firstName returns the name of the first entry in a namespace, or "".
@@ -79,7 +116,7 @@ func firstName(queues []queue, namespace string) string {
 func openQueues(delegations []*v1alpha1.Delegation) []queue {
 	var questions, unknown, unverified, stalled []queueEntry
 	for _, d := range delegations {
-		entry := queueEntry{Delegation: d, Since: waitingSince(d), Text: summaryLine(d)}
+		entry := queueEntry{Delegation: d, Since: waitingSince(d)}
 
 		switch {
 		case state.NeedsDecision(d):
@@ -107,21 +144,25 @@ func oldestFirst(name string, entries []queueEntry) queue {
 		return cmp.Or(a.Since.Compare(b.Since.Time), state.CompareAge(a.Delegation, b.Delegation))
 	})
 
-	return queue{Name: name, Count: len(entries), Entries: entries[:min(len(entries), pageSize)]}
+	shown := entries[:min(len(entries), pageSize)]
+	for i, entry := range shown {
+		shown[i].Text = summaryLine(entry.Delegation)
+	}
+
+	return queue{Name: name, Count: len(entries), Entries: shown}
 }
 
 // repliedQueue returns the most recently answered jobs, except those that are waiting again.
-func repliedQueue(all, stillWaiting []*v1alpha1.Delegation) queue {
-	byName := state.MapByName(all)
+func repliedQueue(x *index, stillWaiting []*v1alpha1.Delegation) queue {
 	listed := sets.KeySet(state.MapByName(stillWaiting))
 
 	var entries []queueEntry
-	for _, reply := range all {
-		if reply.Spec.Continues == nil || state.HasEndedUnaccepted(reply) {
+	for _, reply := range x.replies() {
+		if state.HasEndedUnaccepted(reply) {
 			continue
 		}
 
-		job := byName[reply.Spec.Continues.Name]
+		job := x.find(reply.Spec.Continues.Name)
 		if job == nil || listed.HasAny(job.Name, reply.Name) || state.IsForOtherJob(reply, job) {
 			continue
 		}

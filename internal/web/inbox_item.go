@@ -32,10 +32,7 @@ type item struct {
 	// AwaitsVerification is true if the job has failed although its work may be done. Only then is Offer set.
 	AwaitsVerification bool
 	Offer              offer
-	// Steps are those that describe suggests for a correction.
-	Steps []state.Step
-	// DependsOnDeclinedJob is true if the job waits for work that an approver has rejected.
-	DependsOnDeclinedJob bool
+	correction
 	// Refusal explains why this user can't reply or decide.
 	Refusal string
 
@@ -51,7 +48,15 @@ type item struct {
 	FailedReply *v1alpha1.Delegation
 }
 
-func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Delegation) (*item, error) {
+// correction is the advice for a stalled job.
+type correction struct {
+	// Steps are those that describe suggests.
+	Steps []state.Step
+	// DependsOnDeclinedJob is true if the job waits for work that an approver has rejected.
+	DependsOnDeclinedJob bool
+}
+
+func (v *visit) readItem(ctx context.Context, name string) (*item, error) {
 	d, err := v.getDelegation(ctx, name)
 	if err != nil {
 		return nil, err
@@ -70,16 +75,19 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	case it.AwaitsVerification:
 		it.Offer = v.offerActions(ctx, d, "inbox")
 	case it.NeedsCorrection:
-		it.Steps = []state.Step{state.OverruleStep(v.prompt, d, all), state.NextStep(v.prompt, d, all)}
-		it.DependsOnDeclinedJob = state.DependsOnDeclinedJob(d, all)
+		it.correction = v.adviseCorrection(d)
 	default:
 		q, err := compose.ReadQuestion(ctx, v.client, v.bucket, v.Namespace, name)
 		if err != nil {
 			return nil, err
 		}
 
+		for _, part := range q.Parts {
+			v.noteReadError(part.Err)
+		}
+
 		it.Delegation = q.Delegation
-		it.Reply, it.FailedReply = latestReplies(q, all)
+		it.Reply, it.FailedReply = latestReplies(q, v.index.lookUp(byTarget, q.Delegation.Name))
 		if q.Check("") == nil {
 			it.Question = q
 		}
@@ -94,6 +102,34 @@ func (v *visit) readItem(ctx context.Context, name string, all []*v1alpha1.Deleg
 	}
 
 	return it, nil
+}
+
+func (v *visit) adviseCorrection(d *v1alpha1.Delegation) correction {
+	all := v.listPossibleCauses(d)
+
+	return correction{
+		Steps:                []state.Step{state.OverruleStep(v.prompt, d, all), state.NextStep(v.prompt, d, all)},
+		DependsOnDeclinedJob: state.DependsOnDeclinedJob(d, all),
+	}
+}
+
+// listPossibleCauses returns the Delegations that a stalled one may be waiting for.
+func (v *visit) listPossibleCauses(d *v1alpha1.Delegation) []*v1alpha1.Delegation {
+	names := append(state.Targets(d), d.Name)
+	for _, part := range d.Spec.Message.Parts {
+		names = append(names, part.ValueFrom.Delegations()...)
+	}
+	related := v.index.relatives(names...)
+
+	// Any job of the namespace can keep a context busy.
+	if waitsForContext(d) || slices.ContainsFunc(related, waitsForContext) {
+		return v.index.list()
+	}
+	return related
+}
+
+func waitsForContext(d *v1alpha1.Delegation) bool {
+	return d.Status.Reason() == v1alpha1.ReasonWaitingForContext
 }
 
 // loadQuestion adds what the user needs to answer the item's open question.
@@ -139,6 +175,7 @@ func (v *visit) loadRefinedResults(ctx context.Context, d *v1alpha1.Delegation) 
 	var files []file
 	for _, ref := range d.Spec.Refines {
 		earlier, err := v.getDelegation(ctx, ref.Name)
+		v.noteReadError(err)
 		if err != nil || !followsUp(d, earlier) {
 			files = append(files, file{Name: ref.Name, Problem: "the task that the message refers to can't be found"})
 			continue

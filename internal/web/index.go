@@ -4,72 +4,128 @@
 package web
 
 import (
-	"cmp"
 	"context"
-	"reflect"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/go-logr/logr"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // indexTTL counts from an index's last request. It must exceed requestTimeout.
 const indexTTL = 5 * time.Minute
 
-// index caches summaries of one namespace's Delegations, watched with one user's token. It serves lists. Anything that
-// the user acts on is read from the API server.
+// kind describes a type of object that the web UI lists.
+type kind struct {
+	resource    schema.GroupVersionResource
+	emptyObject client.Object
+	emptyList   client.ObjectList
+	indexers    cache.Indexers
+}
+
+var (
+	delegationKind = &kind{
+		resource:    v1alpha1.GroupVersion.WithResource("delegations"),
+		emptyObject: &v1alpha1.Delegation{},
+		emptyList:   &v1alpha1.DelegationList{},
+		indexers:    delegationIndexers,
+	}
+	scheduleKind = &kind{
+		resource:    v1alpha1.GroupVersion.WithResource("delegationschedules"),
+		emptyObject: &v1alpha1.DelegationSchedule{},
+		emptyList:   &v1alpha1.DelegationScheduleList{},
+	}
+	agentKind = &kind{
+		resource:    v1alpha1.GroupVersion.WithResource("remoteagents"),
+		emptyObject: &v1alpha1.RemoteAgent{},
+		emptyList:   &v1alpha1.RemoteAgentList{},
+	}
+	namespaceKind = &kind{
+		resource:    corev1.SchemeGroupVersion.WithResource("namespaces"),
+		emptyObject: &corev1.Namespace{},
+		emptyList:   &corev1.NamespaceList{},
+	}
+)
+
+type indexKey struct {
+	kind *kind
+	// namespace may be metav1.NamespaceAll.
+	namespace string
+	// inboxOnly is true if the index keeps only the Delegations that the inbox needs.
+	inboxOnly bool
+}
+
+// index caches summaries of one kind of object in one namespace, for all users. It serves lists. Anything that a user
+// acts on is read from the API server.
 type index struct {
-	key         indexKey
-	delegations cache.Store
-	hasSynced   cache.InformerSynced
-	// schedules never syncs for a user who can't list them.
-	schedules          cache.Store
-	hasSyncedSchedules cache.InformerSynced
-	// changes counts watch events. It is a pointer so that a stream can hold it without retaining the index.
-	changes *atomic.Int64
-	scope   atomic.Pointer[scope]
-	user    atomic.Pointer[string]
+	key     indexKey
+	store   cache.Indexer
+	lenders lenders
+	// synced is closed once the store has its first list.
+	synced chan struct{}
+
+	// changes counts the updates of the store, and inboxChanges those that can affect the inbox.
+	changes      atomic.Int64
+	inboxChanges atomic.Int64
+	derived      derived
 
 	started time.Time
 	expiry  *time.Timer
-	// running is canceled when the index expires or is evicted.
+	// running is canceled when the index expires, is evicted, or fails to get its first list.
 	running context.Context
 	stop    context.CancelCauseFunc
 
 	// These fields are guarded by indexes.mu.
-	used  time.Time
 	bytes int
-	sizes map[objectKey]int
+	sizes map[client.ObjectKey]int
 }
 
-type indexKey struct {
-	token     string
-	namespace string
-	// inboxOnly is true if the index keeps only what the inbox needs. Its namespace may be metav1.NamespaceAll.
-	inboxOnly bool
-}
-
-type objectKey struct {
-	kind reflect.Type
-	name client.ObjectKey
-}
-
-// list returns the summaries, newest first. The caller must not modify them.
-func (x *index) list() []*v1alpha1.Delegation {
-	var list []*v1alpha1.Delegation
-	for _, d := range x.delegations.List() {
-		list = append(list, d.(*v1alpha1.Delegation))
+func newIndex(key indexKey) *index {
+	x := &index{
+		key:     key,
+		store:   cache.NewIndexer(cache.MetaNamespaceKeyFunc, key.kind.indexers),
+		lenders: lenders{added: make(chan struct{}, 1)},
+		synced:  make(chan struct{}),
+		started: time.Now(),
+		bytes:   watchBytes,
+		sizes:   map[client.ObjectKey]int{},
 	}
 
-	slices.SortFunc(list, func(a, b *v1alpha1.Delegation) int { return state.CompareAge(b, a) })
-	return list
+	// The reflector's errors aren't logged, because they would garble the terminal of a local web UI.
+	x.running, x.stop = context.WithCancelCause(logr.NewContext(context.Background(), logr.Discard()))
+	return x
+}
+
+func (x *index) hasSynced() bool {
+	select {
+	case <-x.synced:
+		return true
+	default:
+		return false
+	}
+}
+
+// awaitSync waits for the first list. It fails if the index has stopped.
+func (x *index) awaitSync(ctx context.Context) error {
+	select {
+	case <-x.synced:
+	case <-x.running.Done():
+	case <-ctx.Done():
+	}
+
+	if x.running.Err() != nil {
+		return context.Cause(x.running)
+	}
+	if !x.hasSynced() {
+		return ctx.Err()
+	}
+	return nil
 }
 
 type indexes struct {
@@ -79,91 +135,81 @@ type indexes struct {
 	mu    sync.Mutex
 	byKey map[indexKey]*index
 	bytes int
+	// evicted holds the keys of the indexes that were evicted less than evictionBackoff ago.
+	evicted map[indexKey]bool
 }
 
-// open returns the synced index for a token and a namespace. It checks access on every call, because a watch outlives
-// an expired token or a revoked role.
-func (all *indexes) open(ctx context.Context, c client.WithWatch, token, namespace string) (*index, error) {
-	if err := checkAccess(ctx, c, namespace); err != nil {
+func newIndexes(maxBytes int) *indexes {
+	return &indexes{maxBytes: maxBytes, byKey: map[indexKey]*index{}, evicted: map[indexKey]bool{}}
+}
+
+// open returns a synced index, if the user may list what it holds.
+func (all *indexes) open(ctx context.Context, user login, key indexKey) (*index, error) {
+	if err := checkAccess(ctx, user.client, key); err != nil {
 		return nil, err
 	}
 
-	x := all.findOrStart(c, indexKey{token: token, namespace: namespace})
-
-	// Stop waiting if the index is evicted.
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	unregister := context.AfterFunc(x.running, func() { cancel(context.Cause(x.running)) })
-	defer unregister()
-
-	synced := cache.WaitForCacheSync(ctx.Done(), x.hasSynced)
-	if !synced || x.running.Err() != nil {
-		return nil, cmp.Or(context.Cause(x.running), context.Cause(ctx))
+	x, err := all.findOrStart(user, key)
+	if err != nil {
+		return nil, err
 	}
 
+	if err := x.awaitSync(ctx); err != nil {
+		return nil, err
+	}
 	return x, nil
 }
 
-func checkAccess(ctx context.Context, c client.Reader, namespace string) error {
-	return c.List(ctx, &v1alpha1.DelegationList{}, client.InNamespace(namespace), client.Limit(1))
-}
-
-func (all *indexes) findOrStart(c client.WithWatch, key indexKey) *index {
+// findOrStart returns an index that may not have synced yet. The user must have just passed checkAccess for the key.
+func (all *indexes) findOrStart(user login, key indexKey) (*index, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 
-	x := all.byKey[key]
-	if x == nil {
-		return all.start(c, key)
+	// A complete index serves the inbox too.
+	complete := all.byKey[indexKey{kind: key.kind, namespace: key.namespace}]
+	if complete != nil && complete.hasSynced() {
+		key = complete.key
+	}
+	if all.evicted[key] {
+		return nil, errIndexTooLarge
 	}
 
-	expired := !x.expiry.Stop()
-	if expired {
+	x := all.byKey[key]
+	if x != nil && !x.expiry.Stop() { // it has just expired
 		all.remove(x, nil)
-		return all.start(c, key)
+		x = nil
+	}
+	if x == nil {
+		x = all.start(key)
 	}
 
 	x.expiry.Reset(indexTTL)
-	x.used = time.Now()
-	return x
+	x.lenders.add(user)
+	return x, nil
 }
 
-// start adds an index and starts its informers. The caller holds the mutex.
-func (all *indexes) start(c client.WithWatch, key indexKey) *index {
-	x := &index{
-		key:     key,
-		changes: new(atomic.Int64),
-		started: time.Now(),
-		used:    time.Now(),
-		sizes:   map[objectKey]int{},
-	}
+// start adds an index and starts to fill it. The caller holds the mutex.
+func (all *indexes) start(key indexKey) *index {
+	x := newIndex(key)
+	x.expiry = time.AfterFunc(indexTTL, func() { all.close(x, nil) })
 
-	// Informer errors aren't logged, because the user's next request gets the same error and displays it.
-	x.running, x.stop = context.WithCancelCause(logr.NewContext(context.Background(), logr.Discard()))
-	x.delegations, x.hasSynced = all.watch(x, c, &v1alpha1.Delegation{}, &v1alpha1.DelegationList{})
-	if !key.inboxOnly {
-		all.watch(x, c, &v1alpha1.RemoteAgent{}, &v1alpha1.RemoteAgentList{})
-		x.schedules, x.hasSyncedSchedules = all.watch(x, c,
-			&v1alpha1.DelegationSchedule{}, &v1alpha1.DelegationScheduleList{})
-	}
-
-	x.expiry = time.AfterFunc(indexTTL, func() {
-		all.mu.Lock()
-		defer all.mu.Unlock()
-		all.remove(x, nil)
-	})
-
-	if all.byKey == nil {
-		all.byKey = map[indexKey]*index{}
-	}
 	all.byKey[key] = x
 	all.bytes += x.bytes
 	all.enforceBudget()
 
+	go (&feed{indexes: all, index: x}).run()
 	return x
 }
 
-// remove stops an index. The caller holds the mutex.
+// close stops an index. Requests that wait for it fail with the cause.
+func (all *indexes) close(x *index, cause error) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+
+	all.remove(x, cause)
+}
+
+// remove is like close, for a caller that holds the mutex.
 func (all *indexes) remove(x *index, cause error) {
 	x.stop(cause)
 	x.expiry.Stop()

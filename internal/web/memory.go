@@ -6,16 +6,20 @@ package web
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"reflect"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 const (
-	// sharedIndexBytes is the memory budget for the indexes of all users of a shared web UI.
+	// sharedIndexBytes is the memory budget for the indexes of a shared web UI.
 	sharedIndexBytes = 128 << 20
+	// evictionBackoff keeps open tabs from listing a namespace that doesn't fit again and again.
+	evictionBackoff = time.Minute
 	// watchBytes is the estimated memory of a watch.
 	watchBytes = 85 << 10
 	// objectBytes is the estimated memory of a summary without its strings.
@@ -31,8 +35,8 @@ const (
 	maxConversationBytes = 8 << 20
 )
 
-var errIndexTooLarge = errors.New("this namespace needs more memory than the shared web UI has left; " +
-	"run kubectl delegation ui on your own machine")
+var errIndexTooLarge = fmt.Errorf("this namespace doesn't fit in the %d MiB that the shared web UI has for all lists; "+
+	"run kubectl delegation ui on your own machine", sharedIndexBytes>>20)
 
 // reserveRender waits until the request may load content. Call releaseRender afterwards, even if it fails.
 func (v *visit) reserveRender(ctx context.Context) error {
@@ -82,7 +86,7 @@ func (all *indexes) recordSize(x *index, object client.Object, size int) {
 		return
 	}
 
-	key := objectKey{kind: reflect.TypeOf(object), name: client.ObjectKeyFromObject(object)}
+	key := client.ObjectKeyFromObject(object)
 	growth := size - x.sizes[key]
 	x.bytes += growth
 	all.bytes += growth
@@ -95,29 +99,23 @@ func (all *indexes) recordSize(x *index, object client.Object, size int) {
 	all.enforceBudget()
 }
 
-// enforceBudget evicts indexes until the rest fit. The caller holds the mutex.
+// enforceBudget evicts the largest indexes until the rest fit. The caller holds the mutex.
 func (all *indexes) enforceBudget() {
 	for all.maxBytes > 0 && all.bytes > all.maxBytes {
-		all.remove(all.evictionCandidate(), errIndexTooLarge)
+		largest := slices.MaxFunc(slices.Collect(maps.Values(all.byKey)), func(a, b *index) int { return a.bytes - b.bytes })
+		all.remove(largest, errIndexTooLarge)
+		all.holdOff(largest.key)
 	}
 }
 
-// evictionCandidate returns the least recently used index of the namespace that uses the most memory.
-func (all *indexes) evictionCandidate() *index {
-	usage := map[string]int{}
-	oldest := map[string]*index{}
-	largest := ""
+// holdOff keeps an evicted index from restarting for evictionBackoff. The caller holds the mutex.
+func (all *indexes) holdOff(key indexKey) {
+	all.evicted[key] = true
 
-	for key, x := range all.byKey {
-		usage[key.namespace] += x.bytes
-		if usage[key.namespace] > usage[largest] {
-			largest = key.namespace
-		}
+	time.AfterFunc(evictionBackoff, func() {
+		all.mu.Lock()
+		defer all.mu.Unlock()
 
-		if other := oldest[key.namespace]; other == nil || x.used.Before(other.used) {
-			oldest[key.namespace] = x
-		}
-	}
-
-	return oldest[largest]
+		delete(all.evicted, key)
+	})
 }

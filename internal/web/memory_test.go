@@ -33,20 +33,18 @@ func TestSummaryOfLargeDelegationIsSmall(t *testing.T) {
 	}
 }
 
-func TestLargestNamespaceLosesItsIndexFirst(t *testing.T) {
-	all := &indexes{maxBytes: 1000, byKey: map[indexKey]*index{}}
-	honest := startIndex(t, all, indexKey{token: "alice", namespace: "books"}, 300)
-	first := startIndex(t, all, indexKey{token: "first", namespace: "flooding"}, 200)
+func TestLargestIndexIsEvictedFirst(t *testing.T) {
+	all := newIndexes(1000)
+	small := startIndex(all, "books", 300)
+	large := startIndex(all, "flooding", 600)
 
-	for i := range 20 {
-		startIndex(t, all, indexKey{token: fmt.Sprint(i), namespace: "flooding"}, 200)
-	}
+	startIndex(all, "treasury", 200)
 
-	if err := honest.running.Err(); err != nil {
-		t.Errorf("the index of the smaller namespace has stopped with %v, want it running", err)
+	if err := small.running.Err(); err != nil {
+		t.Errorf("the smaller index has stopped with %v, want it running", err)
 	}
-	if cause := context.Cause(first.running); !errors.Is(cause, errIndexTooLarge) {
-		t.Errorf("the first index of the larger namespace has stopped with %v, want %v", cause, errIndexTooLarge)
+	if cause := context.Cause(large.running); !errors.Is(cause, errIndexTooLarge) {
+		t.Errorf("the largest index has stopped with %v, want %v", cause, errIndexTooLarge)
 	}
 	if all.bytes > all.maxBytes {
 		t.Errorf("the indexes take %d bytes, want at most %d", all.bytes, all.maxBytes)
@@ -54,18 +52,12 @@ func TestLargestNamespaceLosesItsIndexFirst(t *testing.T) {
 }
 
 // startIndex adds an index that holds one object of the given size.
-func startIndex(t *testing.T, all *indexes, key indexKey, bytes int) *index {
-	t.Helper()
+func startIndex(all *indexes, namespace string, bytes int) *index {
+	started := newIndex(indexKey{kind: delegationKind, namespace: namespace})
+	started.bytes = 0
+	started.expiry = time.NewTimer(time.Hour)
 
-	started := &index{
-		key:    key,
-		used:   time.Now(),
-		sizes:  map[objectKey]int{},
-		expiry: time.NewTimer(time.Hour),
-	}
-	started.running, started.stop = context.WithCancelCause(t.Context())
-
-	all.byKey[key] = started
+	all.byKey[started.key] = started
 	all.recordSize(started, &v1alpha1.Delegation{}, bytes)
 
 	return started

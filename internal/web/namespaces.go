@@ -14,8 +14,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 const (
@@ -31,12 +32,11 @@ const (
 	inboxSyncTimeout = 2 * time.Second
 )
 
-// scope lists the other namespaces of an inbox. It is cached, because finding them takes one request per namespace.
+// scope lists the namespaces of a user's inbox. It is cached, because finding them takes one request per namespace.
 type scope struct {
 	// namespaces contains only metav1.NamespaceAll if the user can list Delegations cluster-wide.
 	namespaces []string
 	incomplete bool
-	expiry     time.Time
 }
 
 // showNamespaces redirects to the inbox, unless the user has asked to choose a namespace.
@@ -60,19 +60,22 @@ func (v *visit) showNamespaces(ctx context.Context) error {
 // listNamespaces returns the namespaces whose Delegations the user can list, configured ones first. Users who can't
 // list namespaces get only the configured ones. On error, it also returns those that it has found.
 func (v *visit) listNamespaces(ctx context.Context) ([]string, error) {
-	var listed corev1.NamespaceList
-	if err := v.client.List(ctx, &listed); err != nil && !apierrors.IsForbidden(err) {
+	var listed []*corev1.Namespace
+	x, err := v.indexes.open(ctx, v.login, indexKey{kind: namespaceKind})
+	if err == nil {
+		listed = listByName[*corev1.Namespace](x)
+	} else if !apierrors.IsForbidden(err) {
 		return nil, err
 	}
 
 	names := slices.Clone(v.namespaces)
-	for _, namespace := range listed.Items {
+	for _, namespace := range listed {
 		if !slices.Contains(v.namespaces, namespace.Name) {
 			names = append(names, namespace.Name)
 		}
 	}
 
-	if err := checkAccess(ctx, v.client, metav1.NamespaceAll); err == nil {
+	if err := checkAccess(ctx, v.client, inboxKey(metav1.NamespaceAll)); err == nil {
 		return names, nil
 	}
 
@@ -84,7 +87,7 @@ func (v *visit) filterReadable(ctx context.Context, namespaces []string) (readab
 	errs := make([]error, len(namespaces))
 	// With ctx, the workers would skip namespaces, which would then count as readable.
 	workqueue.ParallelizeUntil(context.Background(), concurrentChecks, len(namespaces), func(i int) {
-		errs[i] = checkAccess(ctx, v.client, namespaces[i])
+		errs[i] = checkAccess(ctx, v.client, inboxKey(namespaces[i]))
 	})
 
 	for i, name := range namespaces {
@@ -98,48 +101,61 @@ func (v *visit) filterReadable(ctx context.Context, namespaces []string) (readab
 	return readable, err
 }
 
-// readOtherNamespaces finds the jobs that wait for the user outside this namespace. Like open, it checks access before
-// it uses an index. A failure only marks the inbox as incomplete, so that another namespace can't break the page.
-func (v *visit) readOtherNamespaces(ctx context.Context) {
-	others := v.findScope(ctx)
-	names, err := v.filterReadable(ctx, others.namespaces)
-	v.InboxIncomplete = others.incomplete || err != nil
+func inboxKey(namespace string) indexKey {
+	return indexKey{kind: delegationKind, namespace: namespace, inboxOnly: true}
+}
 
-	// Start all indexes before waiting for any, so that they sync in parallel.
-	var opened []*index
-	for _, name := range names {
-		key := indexKey{token: v.index.key.token, namespace: name, inboxOnly: true}
-		opened = append(opened, v.indexes.findOrStart(v.client, key))
-	}
-
-	for _, x := range opened {
+// listWaitingElsewhere returns the jobs that wait for the user outside this namespace.
+func (v *visit) listWaitingElsewhere(ctx context.Context) []*v1alpha1.Delegation {
+	var found []*v1alpha1.Delegation
+	for _, x := range v.openOtherNamespaces(ctx) {
 		syncing, cancel := context.WithDeadline(ctx, x.started.Add(inboxSyncTimeout))
-		cache.WaitForCacheSync(syncing.Done(), x.hasSynced)
-		cancel()
-		if !x.hasSynced() || x.running.Err() != nil {
+		if err := x.awaitSync(syncing); err != nil {
 			v.InboxIncomplete = true
 		}
+		cancel()
 
-		v.otherChanges = append(v.otherChanges, x.changes)
-		for _, d := range listWaiting(x.list()) {
+		for _, d := range x.waiting() {
 			if d.Namespace != v.Namespace {
-				v.waitingElsewhere = append(v.waitingElsewhere, d)
+				found = append(found, d)
 			}
 		}
 	}
+
+	return found
+}
+
+// openOtherNamespaces returns the indexes of the user's other namespaces, which sync in parallel. Like open, it checks
+// access first. A failure only marks the inbox as incomplete, so that another namespace can't break the page.
+func (v *visit) openOtherNamespaces(ctx context.Context) []*index {
+	scope := v.findScope(ctx)
+	others := slices.DeleteFunc(slices.Clone(scope.namespaces), func(name string) bool { return name == v.Namespace })
+
+	names, err := v.filterReadable(ctx, others[:min(len(others), maxInboxNamespaces)])
+	v.InboxIncomplete = scope.incomplete || len(others) > maxInboxNamespaces || err != nil
+
+	var opened []*index
+	for _, name := range names {
+		x, err := v.indexes.findOrStart(v.login, inboxKey(name))
+		if err != nil {
+			v.InboxIncomplete = true
+			continue
+		}
+		opened = append(opened, x)
+	}
+
+	return opened
 }
 
 func (v *visit) findScope(ctx context.Context) *scope {
-	if cached := v.index.scope.Load(); cached != nil && time.Now().Before(cached.expiry) {
-		return cached
+	if cached, ok := v.scopes.Get(v.id); ok {
+		return cached.(*scope)
 	}
 
-	found := v.discoverScope(ctx)
-	found.expiry = time.Now().Add(scopeTTL)
-
 	// Don't cache the partial result of a canceled request.
+	found := v.discoverScope(ctx)
 	if ctx.Err() == nil {
-		v.index.scope.Store(found)
+		v.scopes.Add(v.id, found, scopeTTL)
 	}
 	return found
 }
@@ -148,15 +164,14 @@ func (v *visit) discoverScope(ctx context.Context) *scope {
 	ctx, cancel := context.WithTimeout(ctx, scopeTimeout)
 	defer cancel()
 
-	if err := checkAccess(ctx, v.client, metav1.NamespaceAll); err == nil {
+	if err := checkAccess(ctx, v.client, inboxKey(metav1.NamespaceAll)); err == nil {
 		return &scope{namespaces: []string{metav1.NamespaceAll}}
 	}
 
 	names, err := v.listNamespaces(ctx)
-	others := sets.List(sets.New(names...).Delete(v.Namespace))
+	names = sets.List(sets.New(names...))
 
-	return &scope{
-		namespaces: slices.Clone(others[:min(len(others), maxInboxNamespaces)]),
-		incomplete: err != nil || len(others) > maxInboxNamespaces,
-	}
+	// One of them may be the namespace of the page.
+	kept := min(len(names), maxInboxNamespaces+1)
+	return &scope{namespaces: slices.Clone(names[:kept]), incomplete: err != nil || kept < len(names)}
 }

@@ -6,11 +6,8 @@ package web
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/client-go/tools/cache"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -40,31 +37,20 @@ type badge struct {
 }
 
 func (v *visit) showSchedules(ctx context.Context) error {
-	// Only this page needs permission to list schedules, and the index may have outlived that permission.
-	err := v.client.List(ctx, &v1alpha1.DelegationScheduleList{}, client.InNamespace(v.Namespace), client.Limit(1))
+	index, err := v.open(ctx, scheduleKind)
 	if err != nil {
 		return err
 	}
-	if !cache.WaitForCacheSync(ctx.Done(), v.index.hasSyncedSchedules) {
-		return ctx.Err()
+
+	all := listByName[*v1alpha1.DelegationSchedule](index)
+	shown := all[:min(len(all), pageSize)]
+
+	page := schedules{Omitted: len(all) - len(shown)}
+	for _, s := range shown {
+		page.Rows = append(page.Rows, scheduleRow{DelegationSchedule: s, Runs: v.index.lookUp(bySchedule, s.Name)})
 	}
 
-	runs := map[string][]*v1alpha1.Delegation{}
-	for _, d := range v.index.list() {
-		if name := d.Labels[v1alpha1.ScheduleLabel]; name != "" {
-			runs[name] = append(runs[name], d)
-		}
-	}
-
-	var rows []scheduleRow
-	for _, object := range v.index.schedules.List() {
-		s := object.(*v1alpha1.DelegationSchedule)
-		rows = append(rows, scheduleRow{DelegationSchedule: s, Runs: runs[s.Name]})
-	}
-	slices.SortFunc(rows, func(a, b scheduleRow) int { return strings.Compare(a.Name, b.Name) })
-
-	shown := min(len(rows), pageSize)
-	return v.render("schedules", "Schedules", schedules{Rows: rows[:shown], Omitted: len(rows) - shown})
+	return v.render("schedules", "Schedules", page)
 }
 
 // State summarizes the schedule and its runs. The Ready condition alone only means that runs start.

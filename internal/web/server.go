@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/utils/lru"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -36,6 +37,8 @@ const (
 	// requestTimeout also ends event streams. The browser reconnects, and its credentials are checked again.
 	requestTimeout = 45 * time.Second
 	maxFormBytes   = 1 << 20
+	// maxLogins is the number of tokens whose user names and namespaces are cached.
+	maxLogins = 1000
 )
 
 //go:embed static templates
@@ -51,8 +54,11 @@ type server struct {
 	// prompt builds the suggested commands, which always name their namespace. In a shared web UI it has no flags,
 	// because the server's kubeconfig isn't the user's.
 	prompt    state.Prompt
-	indexes   indexes
+	indexes   *indexes
 	templates *template.Template
+	// userNames and scopes are keyed by the id of a login. Neither grants access to anything.
+	userNames *cache.LRUExpireCache
+	scopes    *cache.LRUExpireCache
 
 	// renders counts requests instead of bytes, because each page has its own limits.
 	renders *semaphore.Weighted
@@ -62,7 +68,7 @@ type server struct {
 }
 
 // NewLocal returns a single-user handler for host, a loopback address with a port, and a URL that opens the inbox of
-// the first namespace.
+// the first namespace. The config of c should have been passed to streamlist.Wrap.
 //
 // The URL works only once, because other users of the machine can see a browser's arguments. It redirects to a secret
 // path. A cookie wouldn't be safe, because all ports of a host share it.
@@ -76,10 +82,11 @@ func NewLocal(
 		bucket:     bucket,
 		namespaces: namespaces,
 		prompt:     prompt,
+		indexes:    newIndexes(0),
 	}
 
 	// A user without access to this namespace can still choose another one.
-	_, err := s.indexes.open(ctx, c, "", namespaces[0])
+	_, err := s.indexes.open(ctx, newLogin("", c), indexKey{kind: delegationKind, namespace: namespaces[0]})
 	if err != nil && !apierrors.IsForbidden(err) {
 		return nil, "", err
 	}
@@ -122,11 +129,12 @@ func hasSecretPrefix(r *http.Request, secret string) bool {
 }
 
 // NewShared returns a multi-user handler, for use behind a proxy that forwards bearer tokens. connect must return a
-// client whose only credential is the token. Users are offered those of the namespaces that they can read.
+// client whose only credential is the token, and should pass its config to streamlist.Wrap. Users are offered those of
+// the namespaces that they can read.
 func NewShared(
 	connect func(token string) (client.WithWatch, error), bucket *results.Bucket, namespaces []string,
 ) http.Handler {
-	s := &server{connect: connect, bucket: bucket, namespaces: namespaces, indexes: indexes{maxBytes: sharedIndexBytes}}
+	s := &server{connect: connect, bucket: bucket, namespaces: namespaces, indexes: newIndexes(sharedIndexBytes)}
 	pages := s.routes()
 
 	return protect(func(w http.ResponseWriter, r *http.Request) {
@@ -177,6 +185,8 @@ func (s *server) routes() http.Handler {
 	s.templates = template.Must(templates.ParseFS(assets, "templates/*.html"))
 	s.renders = semaphore.NewWeighted(maxRenders)
 	s.shares = lru.New(maxShares)
+	s.userNames = cache.NewLRUExpireCache(maxLogins)
+	s.scopes = cache.NewLRUExpireCache(maxLogins)
 
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", s.page((*visit).showNamespaces))

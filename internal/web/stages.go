@@ -31,7 +31,7 @@ type group struct {
 	Rows  []*v1alpha1.Delegation
 }
 
-// groupByStage groups the matching Delegations, except routine replies. It needs all Delegations of the namespace,
+// groupByStage groups the matching Delegations, except routine replies. It needs the replies to all of them,
 // because a question stops waiting as soon as its reply exists.
 func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation) bool) []group {
 	groups := []group{
@@ -58,6 +58,24 @@ func groupByStage(all []*v1alpha1.Delegation, matches func(*v1alpha1.Delegation)
 
 	return groups
 }
+
+// countByAgent returns the groups of each agent's Delegations, without their rows.
+func countByAgent(all []*v1alpha1.Delegation) map[client.ObjectKey][]group {
+	byAgent := map[client.ObjectKey][]group{}
+	for stage, g := range groupByStage(all, matchAll) {
+		for _, d := range g.Rows {
+			agent := d.AgentKey()
+			if byAgent[agent] == nil {
+				byAgent[agent] = groupByStage(nil, matchAll)
+			}
+			byAgent[agent][stage].Count++
+		}
+	}
+
+	return byAgent
+}
+
+func matchAll(*v1alpha1.Delegation) bool { return true }
 
 // answeredJobs returns the jobs whose latest question has an accepted or pending reply.
 func answeredJobs(all []*v1alpha1.Delegation) sets.Set[*v1alpha1.Delegation] {
@@ -111,7 +129,7 @@ func stageOf(d *v1alpha1.Delegation, answered bool) int {
 }
 
 func listWaiting(all []*v1alpha1.Delegation) []*v1alpha1.Delegation {
-	return groupByStage(all, func(*v1alpha1.Delegation) bool { return true })[waiting].Rows
+	return groupByStage(all, matchAll)[waiting].Rows
 }
 
 // isNeededByInbox reports whether a Delegation waits for a user, or is a reply that ends such a wait.

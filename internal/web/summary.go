@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -36,8 +37,11 @@ func summarize(object any) {
 		o.Generation = generation
 		o.Spec.Template = v1alpha1.DelegationTemplate{Spec: v1alpha1.JobSpec{AgentRef: o.Spec.Template.Spec.AgentRef}}
 		o.Status.Active = nil
-	case *v1alpha1.RemoteAgent: // the index only counts its changes
-		*o = v1alpha1.RemoteAgent{ObjectMeta: identity(o)}
+	case *v1alpha1.RemoteAgent:
+		o.ManagedFields = nil
+		o.Annotations = nil
+	case *corev1.Namespace:
+		*o = corev1.Namespace{ObjectMeta: identity(o)}
 	}
 }
 

@@ -5,12 +5,12 @@ package web
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -25,8 +25,9 @@ import (
 // visit holds the state of one request. Templates read its exported fields.
 type visit struct {
 	*server
-	w      http.ResponseWriter
-	client client.WithWatch
+	login
+	w http.ResponseWriter
+	// index holds the Delegations of the namespace. It is nil unless the user may list them.
 	index  *index
 	status int
 	// permits are the semaphores that reserveRender has acquired.
@@ -34,9 +35,11 @@ type visit struct {
 	// previewBytes counts the content that was read for this page.
 	previewBytes int64
 	markdown     markdownRenderer
-	// waitingElsewhere and otherChanges come from the indexes of the user's other namespaces.
+	// waitingElsewhere comes from the indexes of the user's other namespaces.
 	waitingElsewhere []*v1alpha1.Delegation
-	otherChanges     []*atomic.Int64
+	// etag and shortLivedETag are set by setVersion.
+	etag           string
+	shortLivedETag string
 
 	Request *http.Request
 	// User is the name under which the API server knows the user. It is empty if the lookup failed.
@@ -70,26 +73,38 @@ func (s *server) newVisit(w http.ResponseWriter, r *http.Request) *visit {
 
 // authorize connects as the user, and fails unless the user can list the namespace's Delegations.
 func (v *visit) authorize(ctx context.Context) error {
-	err := v.Request.ParseForm()
-	if err != nil {
-		return apierrors.NewBadRequest(err.Error())
-	}
-
-	token := bearerToken(v.Request)
-	v.client, err = v.connect(token)
-	if err != nil {
+	if err := v.parseForm(); err != nil {
 		return err
 	}
 
+	token := bearerToken(v.Request)
+	c, err := v.connect(token)
+	if err != nil {
+		return err
+	}
+	v.login = newLogin(token, c)
+
 	// The name is looked up even if access is denied, because the user may have signed in with the wrong account.
-	err = v.openIndex(ctx, token)
+	err = v.openIndex(ctx)
 	if err == nil || apierrors.IsForbidden(err) {
 		v.User = v.lookUpUser(ctx)
 	}
 	return err
 }
 
-func (v *visit) openIndex(ctx context.Context, token string) (err error) {
+func (v *visit) parseForm() error {
+	err := v.Request.ParseForm()
+	if err == nil {
+		return nil
+	}
+
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return errFormTooLarge
+	}
+	return apierrors.NewBadRequest(err.Error())
+}
+
+func (v *visit) openIndex(ctx context.Context) (err error) {
 	namespace := v.Namespace
 	if namespace == "" {
 		return nil
@@ -99,27 +114,33 @@ func (v *visit) openIndex(ctx context.Context, token string) (err error) {
 		return apierrors.NewBadRequest(fmt.Sprintf("%q can't be a namespace: use a-z, 0-9 and hyphens", namespace))
 	}
 
-	v.index, err = v.indexes.open(ctx, v.client, token, namespace)
+	v.index, err = v.open(ctx, delegationKind)
 	return err
 }
 
-// lookUpUser returns the user's name, which is cached in the index. It is only for display, so errors are ignored.
+// open returns the namespace's index for a kind, if the user may list that kind.
+func (v *visit) open(ctx context.Context, k *kind) (*index, error) {
+	return v.indexes.open(ctx, v.login, indexKey{kind: k, namespace: v.Namespace})
+}
+
+// lookUpUser returns the user's name. It is only for display, so errors are ignored.
 func (v *visit) lookUpUser(ctx context.Context) string {
-	if v.index != nil && v.index.user.Load() != nil {
-		return *v.index.user.Load()
+	if name, ok := v.userNames.Get(v.id); ok {
+		return name.(string)
 	}
 
 	name, err := compose.CurrentUser(ctx, v.client)
-	if err == nil && v.index != nil {
-		v.index.user.Store(&name)
+	if err == nil {
+		v.userNames.Add(v.id, name, indexTTL)
 	}
 	return name
 }
 
-// preparePage reads the other namespaces, whose waiting jobs the header counts, and waits for a render permit.
+// preparePage counts the waiting jobs of all namespaces for the header, and waits for a render permit.
 func (v *visit) preparePage(ctx context.Context) error {
 	if v.index != nil {
-		v.readOtherNamespaces(ctx)
+		v.waitingElsewhere = v.listWaitingElsewhere(ctx)
+		v.Waiting = len(v.index.waiting()) + len(v.waitingElsewhere)
 	}
 	return v.reserveRender(ctx)
 }
@@ -151,13 +172,22 @@ func (v *visit) render(page, title string, data any) error {
 	v.Page = page
 	v.Title = title
 	v.Data = data
-	if v.index != nil {
-		v.Waiting = len(listWaiting(v.index.list())) + len(v.waitingElsewhere)
-	}
 
 	var out strings.Builder
 	if err := v.templates.ExecuteTemplate(&out, page+".html", v); err != nil {
 		return err
+	}
+
+	if v.status == http.StatusOK {
+		etag := v.etag
+		if etag == "" {
+			etag = (&pageVersion{out.String()}).etag()
+		}
+
+		if v.browserHas(etag) {
+			return v.sendNotModified()
+		}
+		v.w.Header().Set("ETag", etag)
 	}
 
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")

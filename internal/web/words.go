@@ -50,11 +50,19 @@ func jobAuthor(d *v1alpha1.Delegation) string {
 }
 
 func jobDuration(d *v1alpha1.Delegation) string {
-	return duration.HumanDuration(state.Duration(d, time.Now()))
+	return jobDurationAt(d, time.Now())
+}
+
+func jobDurationAt(d *v1alpha1.Delegation, now time.Time) string {
+	return duration.HumanDuration(state.Duration(d, now))
 }
 
 func age(t metav1.Time) string {
-	return duration.ShortHumanDuration(max(0, time.Since(t.Time)))
+	return ageAt(t, time.Now())
+}
+
+func ageAt(t metav1.Time, now time.Time) string {
+	return duration.ShortHumanDuration(max(0, now.Sub(t.Time)))
 }
 
 var stateNames = map[string]string{
@@ -96,8 +104,8 @@ func stateIcon(d *v1alpha1.Delegation) string {
 }
 
 // describeQueue returns the position of a queued job, and "" for any other job.
-func describeQueue(d *v1alpha1.Delegation, ahead map[*v1alpha1.Delegation]int) string {
-	count, queued := ahead[d]
+func describeQueue(d *v1alpha1.Delegation, ahead map[string]int) string {
+	count, queued := ahead[d.Name]
 	if !queued {
 		return ""
 	}

@@ -10,12 +10,10 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 const (
@@ -29,7 +27,7 @@ const (
 type work struct {
 	Groups []group
 	Total  int
-	Ahead  map[*v1alpha1.Delegation]int
+	Ahead  map[string]int
 	// Previous and Next are page numbers, or 0 if there is no such page.
 	Previous int
 	Next     int
@@ -44,9 +42,8 @@ func (v *visit) showWork(context.Context) error {
 		v.Problem = "The label filter is invalid. Use comma-separated KEY=VALUE pairs, such as batch=september."
 	}
 
-	all := v.index.list()
-	page := work{Ahead: state.JobsAhead(all, time.Now())}
-	page.Groups = groupByStage(all, func(d *v1alpha1.Delegation) bool {
+	page := work{Ahead: v.index.jobsAhead()}
+	page.Groups = groupByStage(v.index.list(), func(d *v1alpha1.Delegation) bool {
 		return matchesSearch(d, query) && selector.Matches(labels.Set(d.Labels))
 	})
 
@@ -69,8 +66,13 @@ func matchesSearch(d *v1alpha1.Delegation, query url.Values) bool {
 		return false
 	}
 
+	search := strings.ToLower(query.Get("q"))
+	if search == "" {
+		return true // deriving every title would take most of the page's time
+	}
+
 	text := d.Name + " " + d.Spec.AgentRef.Name + " " + jobTitle(d)
-	return strings.Contains(strings.ToLower(text), strings.ToLower(query.Get("q")))
+	return strings.Contains(strings.ToLower(text), search)
 }
 
 // paginate keeps only the rows of the given page, counting from 1.

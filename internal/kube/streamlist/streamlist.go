@@ -52,6 +52,11 @@ func NewInformer(
 	return toolscache.NewSharedIndexInformer(newListWatch(lw, decode, defaultPageSize), example, resync, indexers)
 }
 
+// NewListWatch is like [NewInformer], for a caller that runs its own reflector.
+func NewListWatch(lw toolscache.ListerWatcher, decode Decode) toolscache.ListerWatcher {
+	return newListWatch(lw, decode, defaultPageSize)
+}
+
 // Wrap installs the transport that [NewInformer] relies on. Other requests are not affected.
 func Wrap(config *rest.Config) {
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper {

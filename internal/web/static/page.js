@@ -10,10 +10,14 @@ const isHeld = (node) => node.matches?.(heldSections);
 const isOtherQuestion = (old, fresh) =>
   old.dataset?.hold && fresh.dataset.hold && old.dataset.hold !== fresh.dataset.hold && old.querySelector('[name=digest]');
 
+// isPartial is true if morph has left out a change because the user was working there.
+let isPartial = false;
+
 // morph changes only what differs, so that focus, scroll positions and open files stay.
 function morph(old, fresh) {
   if (isHeld(old) || isOtherQuestion(old, fresh)) {
     if (old.dataset.hold !== fresh.dataset.hold) changed.hidden = false;
+    isPartial = true;
     return;
   }
   if (old.isEqualNode(fresh)) return;
@@ -31,7 +35,8 @@ function morph(old, fresh) {
   const unmatched = Map.groupBy([...old.childNodes].reverse(), key);
   const pairs = [...fresh.childNodes].map((node) => [unmatched.get(key(node))?.pop(), node]);
   for (const node of [...unmatched.values()].flat()) {
-    if (!isHeld(node) && !node.contains(document.activeElement)) node.remove();
+    if (isHeld(node) || node.contains(document.activeElement)) isPartial = true;
+    else node.remove();
   }
   let previous = null;
   for (const [match, node] of pairs) {
@@ -63,6 +68,29 @@ function showConnection(isLive) {
   document.body.classList.toggle('offline', !isLive);
 }
 
+// The server doesn't send an unchanged page again, so the latest one is kept until all of it is on display.
+let latest = { etag: document.body.dataset.etag };
+
+function showLatest() {
+  const page = new DOMParser().parseFromString(latest.html, 'text/html');
+  localizeTimes(page);
+  document.title = page.title;
+  isPartial = false;
+  for (const part of document.querySelectorAll('[data-live]')) morph(part, page.getElementById(part.id));
+}
+
+// showWaiting updates the count in the header and the title, which is all that can differ on an unchanged page.
+function showWaiting(count) {
+  const link = document.querySelector('#pages a');
+  const badge = link.querySelector('.count');
+  if (count === Number(badge?.textContent ?? 0)) return;
+  if (badge) document.title = document.title.replace(`(${badge.textContent}) `, '');
+  badge?.remove();
+  if (count === 0) return;
+  document.title = `(${count}) ${document.title}`;
+  link.append(Object.assign(document.createElement('span'), { className: 'count', textContent: count }));
+}
+
 let isLoading = false;
 let isOutdated = false;
 
@@ -75,16 +103,15 @@ async function refresh() {
     try {
       // data-url names the item on display, so that the inbox doesn't move on to the next question.
       const url = document.querySelector('[data-url]')?.dataset.url ?? location.href;
-      const response = await fetch(url);
+      const response = await fetch(url, { headers: latest.etag ? { 'If-None-Match': latest.etag } : {} });
       if (response.status === 404) {
         changed.hidden = false;
         break;
       }
-      if (!response.ok) throw new Error(response.statusText);
-      const page = new DOMParser().parseFromString(await response.text(), 'text/html');
-      localizeTimes(page);
-      document.title = page.title;
-      for (const part of document.querySelectorAll('[data-live]')) morph(part, page.getElementById(part.id));
+      if (response.ok) latest = { etag: response.headers.get('ETag'), html: await response.text() };
+      else if (response.status !== 304) throw new Error(response.statusText);
+      if (response.ok || isPartial) showLatest();
+      if (response.status === 304) showWaiting(Number(response.headers.get('Waiting-Count')));
       showConnection(true);
     } catch {
       showConnection(false);

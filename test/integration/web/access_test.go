@@ -11,7 +11,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"path"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -198,8 +197,22 @@ func (s scene) allPaths() []string {
 }
 
 // startCountingProxy runs a proxy in front of the API server. It returns its URL and the number of calls that the
-// web UI has made on behalf of requests. Each admitted request begins with a list of one Delegation.
+// web UI has made on behalf of requests. Each admitted request begins with an access review.
 func startCountingProxy(t *testing.T) (string, *atomic.Int32) {
+	t.Helper()
+
+	calls := &atomic.Int32{}
+	proxy := startProxy(t, func(r *http.Request) {
+		if !r.URL.Query().Has("watch") {
+			calls.Add(1)
+		}
+	})
+
+	return proxy.URL, calls
+}
+
+// startProxy runs a proxy in front of the API server, which passes each request to observe.
+func startProxy(t *testing.T, observe func(*http.Request)) *httptest.Server {
 	t.Helper()
 
 	target, err := url.Parse(config.Host)
@@ -211,17 +224,11 @@ func startCountingProxy(t *testing.T) (string, *atomic.Int32) {
 		t.Fatal(err)
 	}
 
-	calls := &atomic.Int32{}
 	proxy := httptest.NewTLSServer(&httputil.ReverseProxy{Transport: transport, Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(target)
-
-		resource := path.Base(r.In.URL.Path)
-		isBackground := r.In.URL.Query().Has("watch") || resource == "remoteagents" || resource == "delegationschedules"
-		if !isBackground {
-			calls.Add(1)
-		}
+		observe(r.In)
 	}})
 	t.Cleanup(proxy.Close)
 
-	return proxy.URL, calls
+	return proxy
 }

@@ -199,6 +199,27 @@ const checks = {
     await see(page, 'Offline. Last update');
   },
 
+  async keepUnchangedPage(address) {
+    const page = await open(address);
+    await page.visit('conversation/report');
+    await see(page, 'Live');
+    const title = await page.title();
+    const statuses = new Set();
+    page.on('response', (response) => response.url().endsWith('/report') && statuses.add(response.status()));
+    const setPhase = (phase) => kubectl('patch', 'dlg', 'lost', '--subresource=status', '--type=merge', '-p', JSON.stringify({ status: { phase } }));
+
+    setPhase('Completed');
+    await page.locator('#pages .count').waitFor({ state: 'detached' });
+    assert.equal(`(1) ${await page.title()}`, title);
+    setPhase('Failed');
+    await see(page.locator('#pages .count'), '1');
+    assert.equal(await page.title(), title);
+    assert.deepEqual([...statuses], [304]);
+
+    kubectl('label', 'dlg', 'report', 'month=september');
+    await see(page, 'month=september');
+  },
+
   async lackRights(withoutApprove, withoutConfigMaps) {
     let page = await open(withoutApprove);
     await page.visit('inbox/mine');

@@ -112,10 +112,12 @@ func rootOf(t *testing.T, address string) string {
 func (s scene) linkOf(user string) func(path string) string {
 	root := rootOf(s.t, s.webUIOf(user))
 
-	return func(path string) string {
-		page, rest, _ := strings.Cut(path, "/")
-		return strings.TrimSuffix(root+page+"/"+s.Namespace+"/"+rest, "/")
-	}
+	return func(path string) string { return s.linkBelow(root, path) }
+}
+
+func (s scene) linkBelow(root, path string) string {
+	page, rest, _ := strings.Cut(path, "/")
+	return strings.TrimSuffix(root+page+"/"+s.Namespace+"/"+rest, "/")
 }
 
 // createWithStatus creates a Delegation with a status. moreStatus has further JSON members, each followed by a comma.
