@@ -80,7 +80,19 @@ type linker struct {
 	additions int
 }
 
+// writeText searches only the lines that can have a link or a highlight, because that dominates the cost of a page.
 func (l *linker) writeText(text string) {
+	for line := range strings.Lines(text) {
+		mayHaveLink := strings.Contains(line, "://") || strings.Contains(line, "mailto:")
+		if mayHaveLink || len(l.marked) > 0 {
+			l.writeLine(line)
+		} else {
+			l.out.WriteString(escape(line))
+		}
+	}
+}
+
+func (l *linker) writeLine(text string) {
 	for l.additions < maxAdditions {
 		match := addressOrToken.FindStringIndex(text)
 		if match == nil {
