@@ -58,14 +58,11 @@ func (f *feed) list(ctx context.Context, options metav1.ListOptions) (runtime.Ob
 
 func (f *feed) listAs(ctx context.Context, c client.Reader, options metav1.ListOptions) (runtime.Object, error) {
 	list := f.index.key.kind.emptyList.DeepCopyObject().(client.ObjectList)
-	err := c.List(ctx, list, f.listOptions(options))
-
-	// streamlist repeats a failed list without a resource version.
-	isLastAttempt := options.ResourceVersion == ""
-	if err != nil && isLastAttempt && !isDenied(err) {
-		f.failStart(err)
-	}
-	if err != nil {
+	if err := c.List(ctx, list, f.listOptions(options)); err != nil {
+		isLastAttempt := options.ResourceVersion == "" // streamlist repeats a failed list without a resource version
+		if isLastAttempt && !isDenied(err) {
+			f.failStart(err)
+		}
 		return nil, err
 	}
 
