@@ -55,8 +55,8 @@ func (p *plugin) completeDelegations(most int, matches func(*v1alpha1.Delegation
 	})
 }
 
-// listCandidates returns the Delegations that may match. A completed one is only an outline, and is listed only if its
-// phase doesn't rule it out.
+// listCandidates returns the Delegations that may match. The completed ones are only outlines. They are listed only if
+// one with a missing result would match, since every command that takes a completed job takes such a job.
 func (p *plugin) listCandidates(
 	ctx context.Context, matches func(*v1alpha1.Delegation) bool,
 ) ([]*v1alpha1.Delegation, error) {
@@ -65,7 +65,7 @@ func (p *plugin) listCandidates(
 	}
 
 	others, err := p.listRelated(ctx, cachedVersion, exceptPhases(v1alpha1.PhaseCompleted))
-	completed := &v1alpha1.Delegation{Status: v1alpha1.DelegationStatus{Phase: v1alpha1.PhaseCompleted}}
+	completed := &v1alpha1.Delegation{Status: outlineStatus(v1alpha1.PhaseCompleted, v1alpha1.ReasonResultMissing)}
 	if err != nil || !matches(completed) {
 		return others, err
 	}

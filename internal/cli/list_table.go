@@ -13,8 +13,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// listOutlines returns the namespace's Delegations with only their name, phase, spec.continues.name and spec.refines.
-// They come from the table that kubectl get prints, which is a twentieth of the size of the objects. That is the
+// listOutlines returns the namespace's Delegations with only their name, phase, reason and targets.
+// They come from the table that kubectl get prints, which is a fraction of the size of the objects. That is the
 // cheapest way to find refinements, because a selectable field can't be in an array.
 func (p *plugin) listOutlines(ctx context.Context, notOlderThan string) ([]*v1alpha1.Delegation, error) {
 	table, err := p.getTable(ctx, notOlderThan)
@@ -62,7 +62,7 @@ func parseOutlines(table *metav1.Table, namespace string) ([]*v1alpha1.Delegatio
 		d := &v1alpha1.Delegation{}
 		d.Namespace = namespace
 		d.Name = cell("Name")
-		d.Status.Phase = v1alpha1.Phase(cell("Phase"))
+		d.Status = outlineStatus(v1alpha1.Phase(cell("Phase")), v1alpha1.Reason(cell("Reason")))
 		if job := cell("Continues"); job != "" {
 			d.Spec.Continues = &v1alpha1.QuestionReference{Name: job}
 		}
@@ -75,4 +75,9 @@ func parseOutlines(table *metav1.Table, namespace string) ([]*v1alpha1.Delegatio
 	}
 
 	return outlines, nil
+}
+
+func outlineStatus(phase v1alpha1.Phase, reason v1alpha1.Reason) v1alpha1.DelegationStatus {
+	ready := metav1.Condition{Type: v1alpha1.ConditionReady, Reason: string(reason)}
+	return v1alpha1.DelegationStatus{Phase: phase, Conditions: []metav1.Condition{ready}}
 }

@@ -40,6 +40,8 @@ type cost struct {
 type meter struct {
 	// lacksSelectableFields makes the proxy refuse field selectors as Kubernetes 1.30 does.
 	lacksSelectableFields bool
+	// typed is the word to complete, which has to follow the flags.
+	typed string
 
 	mu   sync.Mutex
 	cost cost
@@ -64,7 +66,7 @@ func (m *meter) run(t *testing.T, s *harness.Space, command string, code int, te
 	defer server.Close()
 
 	flags := fmt.Sprintf(" --kubeconfig=%s --server=%s --namespace=%s", os.DevNull, server.URL, s.Namespace)
-	expectOutput(t, s, command+flags, code, texts...)
+	expectOutput(t, s, command+flags+" "+m.typed, code, texts...)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -149,13 +151,13 @@ func TestCommandReadsOnlyWhatItShows(t *testing.T) {
 		"get draft":           {output: "Completed"},
 		"get pay --exit-code": {code: exitUnknown, output: "outcome of reply answer", want: cost{lists: 1}},
 		"get merged":          {output: "Pending", want: cost{lists: 1}},
-		"get pay --replies":   {output: "answer", want: cost{lists: 1}},
+		"get pay --replies":   {output: "“yes”", want: cost{lists: 1}},
 		"get --failed":        {output: "broken", want: cost{lists: 1, listsFromEtcd: 1}},
 		"get":                 {output: "outcome of reply answer", want: cost{lists: 1, listsFromEtcd: 1, bystanders: 3}},
 
 		"describe figures": {output: "refines: merged", want: cost{lists: 1}},
 		"describe pay":     {output: "continues: answer", want: cost{lists: 1}},
-		"describe book":    {output: "resolve answer", want: cost{lists: 1}},
+		"describe book":    {output: "answer (--done | --abandon)", want: cost{lists: 1}},
 
 		"watch draft":        {output: "Completed", want: cost{lists: 1}},
 		"watch pay":          {code: exitUnknown, output: "outcome of reply answer", want: cost{lists: 1}},
@@ -169,6 +171,7 @@ func TestCommandReadsOnlyWhatItShows(t *testing.T) {
 		"cancel pay --dry-run=server":            {output: "canceling"},
 		"resolve answer --done --dry-run=server": {output: "resolving", want: cost{lists: 1}},
 		"prune figures --dry-run=server":         {output: "kept until merged has finished", want: cost{lists: 1}},
+		"describe agent/finance":                 {output: "1 queued", want: cost{lists: 1}},
 		"agent describe finance":                 {output: "1 queued", want: cost{lists: 1}},
 	}
 	for command, tc := range tests {
@@ -201,4 +204,24 @@ func TestWaitReadsNoOtherJob(t *testing.T) {
 	assert.Equal(t, "lists", got.lists, 1)
 	assert.Equal(t, "lists from etcd", got.listsFromEtcd, 0)
 	assert.Equal(t, "other jobs", got.bystanders, 0)
+}
+
+func TestCompletionReadsNoCompletedJob(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	createRelatives(t, s)
+	missing := completedWith()
+	missing.Conditions = notReady(v1alpha1.ReasonResultMissing)
+	createWithStatus(t, s, s.Delegation("lost").Build(), missing)
+
+	for command, want := range map[string]string{"watch": "draft", "result": "draft", "retry": "broken", "resolve": "lost"} {
+		t.Run(command, func(t *testing.T) {
+			m := &meter{typed: want[:2]}
+
+			got := m.run(t, s.In(t), "__complete "+command, exitSuccess, want)
+
+			assert.Equal(t, "lists from etcd", got.listsFromEtcd, 0)
+			assert.Equal(t, "other jobs", got.bystanders, 0)
+		})
+	}
 }
