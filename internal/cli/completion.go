@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/fields"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -61,7 +62,7 @@ func (p *plugin) listCandidates(
 	ctx context.Context, matches func(*v1alpha1.Delegation) bool,
 ) ([]*v1alpha1.Delegation, error) {
 	if matches == nil {
-		return p.listOutlines(ctx, cachedVersion)
+		return p.listOutlines(ctx, cachedVersion, fields.Everything())
 	}
 
 	others, err := p.listRelated(ctx, cachedVersion, exceptPhases(v1alpha1.PhaseCompleted))
@@ -70,7 +71,7 @@ func (p *plugin) listCandidates(
 		return others, err
 	}
 
-	outlines, err := p.listOutlines(ctx, cachedVersion)
+	outlines, err := p.listOutlines(ctx, cachedVersion, fields.Everything())
 	return union(others, outlines), err
 }
 

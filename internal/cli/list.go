@@ -156,3 +156,8 @@ func repliesTo(jobs ...*v1alpha1.Delegation) fields.Selector {
 	}
 	return fields.OneTermNotEqualSelector(field, "")
 }
+
+// mayFollowUp selects the replies and refinements, and the jobs whose status doesn't show that they are neither.
+func mayFollowUp() fields.Selector {
+	return fields.OneTermNotEqualSelector("status.delivery.internal.standalone", "true")
+}

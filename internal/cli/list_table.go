@@ -8,7 +8,9 @@ import (
 	"encoding/json"
 	"slices"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -16,8 +18,13 @@ import (
 // listOutlines returns the namespace's Delegations with only their name, phase, reason and targets.
 // They come from the table that kubectl get prints, which is a fraction of the size of the objects. That is the
 // cheapest way to find refinements, because a selectable field can't be in an array.
-func (p *plugin) listOutlines(ctx context.Context, notOlderThan string) ([]*v1alpha1.Delegation, error) {
-	table, err := p.getTable(ctx, notOlderThan)
+func (p *plugin) listOutlines(
+	ctx context.Context, notOlderThan string, selector fields.Selector,
+) ([]*v1alpha1.Delegation, error) {
+	table, err := p.getTable(ctx, notOlderThan, selector)
+	if apierrors.IsBadRequest(err) { // Kubernetes 1.30 has no selectable fields
+		table, err = p.getTable(ctx, notOlderThan, fields.Everything())
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -30,10 +37,11 @@ func (p *plugin) listOutlines(ctx context.Context, notOlderThan string) ([]*v1al
 	return parseOutlines(table, p.namespace)
 }
 
-func (p *plugin) getTable(ctx context.Context, notOlderThan string) (*metav1.Table, error) {
+func (p *plugin) getTable(ctx context.Context, notOlderThan string, selector fields.Selector) (*metav1.Table, error) {
 	result := p.tables.Get().Namespace(p.namespace).Resource("delegations").
 		SetHeader("Accept", "application/json;as=Table;v=v1;g=meta.k8s.io").
 		Param("includeObject", string(metav1.IncludeNone)).
+		Param("fieldSelector", selector.String()).
 		Param("resourceVersion", notOlderThan).
 		Param("resourceVersionMatch", string(metav1.ResourceVersionMatchNotOlderThan)).
 		Do(ctx)

@@ -89,7 +89,7 @@ func (p *plugin) readAll(ctx context.Context, keys []client.ObjectKey) ([]*v1alp
 
 // findConversation returns the Delegations that screen.Describe needs.
 func (p *plugin) findConversation(ctx context.Context, d *v1alpha1.Delegation) ([]*v1alpha1.Delegation, error) {
-	outlines, err := p.listOutlines(ctx, d.ResourceVersion)
+	outlines, err := p.listOutlines(ctx, d.ResourceVersion, mayFollowUp())
 	if err != nil {
 		return nil, err
 	}

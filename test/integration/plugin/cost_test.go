@@ -45,6 +45,8 @@ type meter struct {
 
 	mu   sync.Mutex
 	cost cost
+	// responses holds the bodies of all responses but watches.
+	responses strings.Builder
 }
 
 // run runs a command through the proxy, and checks its exit code and output.
@@ -99,6 +101,7 @@ func (m *meter) count(response *http.Response) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
+	m.responses.Write(body)
 	m.cost.bystanders += bytes.Count(body, []byte(bystanderText))
 	if request.Method == http.MethodGet && strings.HasSuffix(request.URL.Path, "/delegations") {
 		m.cost.lists++
@@ -224,4 +227,18 @@ func TestCompletionReadsNoCompletedJob(t *testing.T) {
 			assert.Equal(t, "other jobs", got.bystanders, 0)
 		})
 	}
+}
+
+func TestDescribeSelectsFollowUpsOnTheServer(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	startScripted(t, s)
+	requireOutput(t, s, "create bystander --agent finance --text now --wait", exitSuccess)
+	requireOutput(t, s, "create draft --agent finance --text now --wait", exitSuccess)
+	requireOutput(t, s, "refine draft now --wait", exitSuccess)
+	m := &meter{}
+
+	m.run(t, s, "describe draft", exitSuccess, "refines: draft-refine-1")
+
+	assert.Omits(t, "the responses", m.responses.String(), "bystander")
 }
