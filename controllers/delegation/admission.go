@@ -81,6 +81,10 @@ func (w *queueWait) observe(limit record.Limit, now time.Time) {
 
 // informQueue passes the result of a call to the agent's queue, which may hold the namespace's jobs back as a result.
 func (r *Reconciler) informQueue(rc *reconciliation, result *outbox.CallResult, hasFailedBefore bool) {
+	if result.Operation == wire.GetTask {
+		return // the most frequent call says nothing about new jobs
+	}
+
 	queue := &r.Budgets.Admission
 	job := admission.JobOf(rc.delegation)
 

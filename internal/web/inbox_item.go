@@ -115,11 +115,7 @@ func (v *visit) adviseCorrection(d *v1alpha1.Delegation) correction {
 
 // listPossibleCauses returns the Delegations that a stalled one may be waiting for.
 func (v *visit) listPossibleCauses(d *v1alpha1.Delegation) []*v1alpha1.Delegation {
-	names := append(state.Targets(d), d.Name)
-	for _, part := range d.Spec.Message.Parts {
-		names = append(names, part.ValueFrom.Delegations()...)
-	}
-	related := v.index.relatives(names...)
+	related := v.index.relatives(append(state.RelatedNames(d), d.Name)...)
 
 	// Any job of the namespace can keep a context busy.
 	if waitsForContext(d) || slices.ContainsFunc(related, waitsForContext) {
