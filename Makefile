@@ -268,6 +268,10 @@ bench-limit: control-plane build ## Measure the utilization of maxActiveTasks.
 bench-proxy: build ## Measure an agent with and without the deduplicating proxy.
 	go run ./test/performance $(BENCH_FLAGS) proxy
 
+.PHONY: bench-clients
+bench-clients: control-plane build build-notifier $(BIN)/venvs/examples/python-service/pyvenv.cfg ## Measure the plugin, the web UI, the notifier and the Python client against kubectl.
+	go run ./test/performance $(BENCH_FLAGS) clients
+
 .PHONY: audit
 audit: $(AUDIT_TOOLS) ## Build all programs with the Go of releases, and check them for known vulnerabilities.
 	GOTOOLCHAIN=$(RELEASE_GO) $(MAKE) --no-print-directory build build-notifier BIN=dist/audit/bin

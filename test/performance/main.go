@@ -24,6 +24,7 @@ var benchmarks = map[string]func(*lab){
 	"steady":     (*lab).measureSteady,
 	"limit":      (*lab).measureLimit,
 	"proxy":      (*lab).measureProxy,
+	"clients":    (*lab).measureClients,
 }
 
 type options struct {
@@ -47,7 +48,7 @@ func main() {
 	flag.Parse()
 	measure := benchmarks[flag.Arg(0)]
 	if measure == nil || flag.NArg() > 1 || o.size <= 0 || o.rounds <= 0 {
-		log.Fatal("usage: bench [FLAGS] throughput|agents|crowd|scale|steady|limit|proxy; " +
+		log.Fatal("usage: bench [FLAGS] throughput|agents|crowd|scale|steady|limit|proxy|clients; " +
 			"-size and -rounds must be above 0")
 	}
 	// A benchmark runs as a test, so that the tests' harness starts its programs and cleans up after a failure.
