@@ -12,6 +12,7 @@ import contextlib
 import itertools
 import json
 import os
+import re
 import subprocess
 import unittest
 from datetime import UTC, datetime, timedelta, timezone
@@ -85,9 +86,9 @@ async def eventually(is_true):
             await asyncio.sleep(0.1)
 
 
-def may_get_config_maps():
+def service_may(verb, resource):
     try:
-        kubectl_as_admin("auth", "can-i", "get", "configmaps", f"--as={SERVICE}")
+        kubectl_as_admin("auth", "can-i", verb, resource, f"--as={SERVICE}")
     except subprocess.CalledProcessError:
         return False
     return True
@@ -97,11 +98,30 @@ def may_get_config_maps():
 async def config_maps_forbidden():
     kubectl_as_admin("delete", "role", "read-results")
     try:
-        await eventually(lambda: not may_get_config_maps())
+        await eventually(lambda: not service_may("get", "configmaps"))
         yield
     finally:
         kubectl_as_admin("create", "role", "read-results", "--verb=get", "--resource=configmaps")
-        await eventually(may_get_config_maps)
+        await eventually(lambda: service_may("get", "configmaps"))
+
+
+@contextlib.asynccontextmanager
+async def watch_forbidden():
+    def allow(*verbs):
+        patch = json.dumps([{"op": "replace", "path": "/rules/0/verbs", "value": verbs}])
+        kubectl_as_admin("patch", "role", "delegate", "--type=json", f"--patch={patch}")
+
+    allow("create", "get", "list")
+    try:
+        await eventually(lambda: not service_may("watch", "delegations"))
+        yield
+    finally:
+        allow("create", "get", "list", "watch")
+        await eventually(lambda: service_may("watch", "delegations"))
+
+
+def start_now(job):
+    kubectl_as_admin("patch", "delegation", job, "--type=merge", '-p{"spec":{"notBefore":null}}')
 
 
 async def cause(fault):
@@ -154,6 +174,28 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
             return response
 
         self.enterContext(mock.patch.object(self.api, "call_api", call))
+
+    def record_requests(self, rewrite=lambda url: url):
+        """Returns the URLs of the client's reads, lists and watches. Each is added when its response begins."""
+        requests = {"get": [], "list": [], "watch": []}
+        call_api = self.api.call_api
+
+        async def call(method, url, *args, **kwargs):
+            response = await call_api(method, rewrite(url), *args, **kwargs)
+            if "watch=true" in url:
+                requests["watch"].append(url)
+            else:
+                requests["list" if urlsplit(url).path.endswith("/delegations") else "get"].append(url)
+            return response
+
+        self.enterContext(mock.patch.object(self.api, "call_api", call))
+        return requests
+
+    async def submit_for_later(self, key):
+        """Returns a job that doesn't change until start_now."""
+        job = await self.jobs.submit(key, "scripted", f"{key} now", not_before=datetime(2099, 1, 3, tzinfo=UTC))
+        await eventually(lambda: reason_of(job) == "WaitingForStart")
+        return job
 
     async def start_pending_approval(self, question):
         """Returns a running call of approve, whose reply is suspended."""
@@ -252,7 +294,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
             await asyncio.wait_for(self.jobs.wait(job), 2)
         self.assertEqual(count(30, "shipped"), 0)
 
-        kubectl_as_admin("patch", "delegation", job, "--type=merge", '-p{"spec":{"notBefore":null}}')
+        start_now(job)
         self.assertEqual(await self.jobs.wait(job), "Completed")
 
     async def test_a_job_keeps_its_first_start_time(self):
@@ -483,6 +525,98 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
 
         with self.assertRaisesRegex(client.ApiException, "may create only replies"):
             await self.jobs.submit("refund/25", "clerk", "Refund order 25", user=ANNA)
+
+    async def test_idle_waits_share_one_watch_and_stop_reading(self):
+        self.enterContext(mock.patch("delegations.WATCH_SECONDS", 1))
+        job = await self.submit_for_later("idle")
+        requests = self.record_requests()
+
+        waits = asyncio.gather(*(self.jobs.wait(job) for _ in range(200)))
+        await eventually(lambda: len(requests["watch"]) >= 2)
+        create_job_without_store("unrelated", "unrelated now")
+        watches = len(requests["watch"])
+        await eventually(lambda: len(requests["watch"]) > watches)
+
+        self.assertLessEqual(len(requests["get"]), 2 * 200)  # before and after the watch starts
+        self.assertEqual(len(requests["list"]), 1)
+        start_now(job)
+        self.assertEqual(set(await asyncio.wait_for(waits, PATIENCE_SECONDS)), {"Completed"})
+
+    async def test_a_wait_loads_no_other_job(self):
+        job = await self.submit_for_later("alone")
+        requests = self.record_requests()
+
+        wait = asyncio.create_task(self.jobs.wait(job))
+        await eventually(lambda: requests["watch"])
+        wait.cancel()
+
+        self.assertIn("fieldSelector=metadata.name", requests["list"][0])
+        self.assertRegex(requests["watch"][0], "resourceVersion=[1-9]")
+
+    async def test_a_wait_for_a_finished_job_is_one_request(self):
+        job = await self.jobs.submit("finished", "scripted", "finished now")
+        await self.jobs.wait(job)
+        requests = self.record_requests()
+
+        await self.jobs.wait(job)
+
+        self.assertEqual({verb: len(urls) for verb, urls in requests.items()}, {"get": 1, "list": 0, "watch": 0})
+
+    async def test_the_watch_ends_with_the_last_wait(self):
+        job = await self.submit_for_later("last")
+        requests = self.record_requests()
+        tasks = asyncio.all_tasks()
+        first, last = (asyncio.create_task(self.jobs.wait(job)) for _ in range(2))
+        await eventually(lambda: requests["watch"])
+
+        first.cancel()
+        start_now(job)
+
+        self.assertEqual(await asyncio.wait_for(last, PATIENCE_SECONDS), "Completed")
+        loop = asyncio.get_running_loop()
+        await eventually(lambda: asyncio.all_tasks(loop) <= tasks)
+
+    async def test_a_wait_starts_over_after_its_version_has_expired(self):
+        job = await self.submit_for_later("expired")
+        versions = ["1"]  # older than the API server's history
+
+        def expire_once(url):
+            return re.sub(r"(?<=resourceVersion=)\d+", lambda match: versions.pop() if versions else match[0], url)
+
+        requests = self.record_requests(expire_once)
+
+        with self.assertLogs("delegations", "WARNING") as logs:
+            wait = asyncio.create_task(self.jobs.wait(job))
+            await eventually(lambda: len(requests["watch"]) == 2)
+        start_now(job)
+
+        self.assertIn("410", logs.output[0])
+        self.assertEqual(await asyncio.wait_for(wait, PATIENCE_SECONDS), "Completed")
+        self.assertEqual(len(requests["list"]), 2)
+
+    async def test_a_wait_replaces_a_watch_that_does_not_end(self):
+        self.enterContext(mock.patch.multiple("delegations", WATCH_SECONDS=1, REQUEST_SECONDS=2))
+        job = await self.submit_for_later("deaf")
+        requests = self.record_requests(
+            lambda url: url.replace("timeoutSeconds=1", "timeoutSeconds=600&labelSelector=matches-nothing")
+        )
+        wait = asyncio.create_task(self.jobs.wait(job))
+        await eventually(lambda: requests["watch"])
+
+        start_now(job)
+
+        self.assertEqual(await asyncio.wait_for(wait, PATIENCE_SECONDS), "Completed")
+
+    async def test_a_wait_ends_without_the_permission_to_watch(self):
+        job = await self.submit_for_later("unwatched")
+        requests = self.record_requests()
+
+        async with watch_forbidden():
+            wait = asyncio.create_task(self.jobs.wait(job))
+            await eventually(lambda: requests["watch"])
+            start_now(job)
+
+            self.assertEqual(await asyncio.wait_for(wait, PATIENCE_SECONDS), "Completed")
 
     async def test_waits_continue_through_a_restart_of_the_api_server(self):
         question = await self.ask("restart ask=Pay? size=10000", agent="scripted")
