@@ -11,7 +11,7 @@ import (
 const (
 	// A case is repeated clientRuns times, unless it has used up clientCaseTime before.
 	clientRuns     = 9
-	clientCaseTime = 1500 * time.Millisecond
+	clientCaseTime = time.Second
 )
 
 // clientBench measures the clients in one namespace.

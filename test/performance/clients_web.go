@@ -87,7 +87,7 @@ func (b *clientBench) measureIdleTabs() cost {
 	return b.measureWithLists(func() { time.Sleep(b.scaleTime(tabTime)) })
 }
 
-// tab makes the requests that a browser makes for one user's page, with internal/web/static/page.js.
+// tab keeps a user's page up to date, as internal/web/static/page.js does, but always asks for the whole page.
 type tab struct{ url, token string }
 
 var eventsAttribute = regexp.MustCompile(`data-events="([^"]+)"`)
