@@ -30,7 +30,9 @@ func (r *Reconciler) reportStatusChange(
 ) {
 	changes := record.Compare(&old.Status, &d.Status)
 	r.emitEvent(d, changes.RecoveredEvent(&d.Status))
-	r.emitEvent(d, event)
+	if !rc.isRoutineInBatch(old, event) {
+		r.emitEvent(d, event)
+	}
 
 	// Agents that don't exist share one label, which bounds the cardinality of the metrics.
 	var agent types.NamespacedName
@@ -45,6 +47,13 @@ func (r *Reconciler) reportStatusChange(
 	if changes.Progressed || event != nil {
 		logChanges(ctx, d, changes)
 	}
+}
+
+// isRoutineInBatch reports whether an Event only says that a queued job has completed with its first status. It would
+// add a third to the job's writes, while the rest of the batch waits.
+func (rc *reconciliation) isRoutineInBatch(old *v1alpha1.Delegation, event *record.Event) bool {
+	completes := event != nil && event.Reason == string(v1alpha1.ReasonCompleted)
+	return completes && rc.state.wasQueued && old.Status.Phase == ""
 }
 
 func (r *Reconciler) emitEvent(d *v1alpha1.Delegation, event *record.Event) {
