@@ -40,6 +40,16 @@ var eagerScenarios = map[string]func(*world){
 	"eager polls cost no message at a limit per minute with 503": messagesAfterEagerPolls(rateLimit{perMinute: 60, hides429: true}),
 	"eager polls cost no message at a sliding window with 503":   messagesAfterEagerPolls(rateLimit{perMinute: 60, slides: true, hides429: true}),
 	"eager polls cost no message at a token bucket with 503":     messagesAfterEagerPolls(rateLimit{perMinute: 60, burst: 20, hides429: true}),
+	"jobs are sent while eager polls show that there is no low limit": func(w *world) {
+		a := w.setUp(traits{})
+
+		for i := range 6 {
+			name := fmt.Sprint("pay-", i)
+			a.submit(books, script{Name: name, Work: time.Minute})
+			time.Sleep(7 * time.Second) // longer than a job waits for the polls
+			w.expect(a.hasStarted(name), "%s hasn't begun", name)
+		}
+	},
 	"a job doesn't wait past its notAfter for eager polls to age": func(w *world) {
 		a := w.setUp(traits{rateLimit: rateLimit{perMinute: 60, burst: 20, hides429: true}})
 		a.exhaustLimitWithPolls()

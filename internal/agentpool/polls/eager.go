@@ -34,8 +34,14 @@ func (p *Planner) shortenIfEager(task *openTask, interval time.Duration) time.Du
 		return interval
 	}
 
-	eager := max(task.eagerIntervalAt(now), p.load.eagerInterval(task))
-	if eager >= min(interval, promptInterval) || !task.Limiter.ReserveOptional(eager) {
+	shortest := p.load.eagerInterval(task)
+	usual := max(shortest, task.eagerIntervalAt(now))
+	if usual >= min(interval, promptInterval) {
+		return interval
+	}
+
+	eager, allowed := task.Limiter.PlanOptional(usual, shortest)
+	if !allowed {
 		return interval
 	}
 

@@ -26,6 +26,19 @@ const (
 	minRecoveryRate rate = 60
 )
 
+// Optional requests that approach a low limit slowly stay just below it for a while, and a message in that time would
+// be the first request to be refused. So they cross the range of low limits once and quickly, while new jobs wait.
+const (
+	// trialFrom and trialUntil are requests that have passed in the last minute. A limit of 60 for each minute of the
+	// clock lets up to 120 pass.
+	trialFrom  = 35
+	trialUntil = 125
+	// maxTrial ends the trial of a slow agent.
+	maxTrial = 5 * time.Second
+	// trialRecheck is how soon a waiting job sees that the trial has ended.
+	trialRecheck = 250 * time.Millisecond
+)
+
 // hiddenLimit is what an agent's responses suggest about a rate limit.
 type hiddenLimit struct {
 	// passed estimates how many requests have passed in the minute before lastPassed.
@@ -33,6 +46,9 @@ type hiddenLimit struct {
 	lastPassed time.Time
 	// lastOptional is the time of the latest optional request, which may be in the future.
 	lastOptional time.Time
+
+	// trialEnd is when the trial ends or has ended. It is zero before the trial, and again after a refusal.
+	trialEnd time.Time
 
 	// suspectedUntil is when optional requests may resume.
 	suspectedUntil time.Time
@@ -48,6 +64,9 @@ func (h *hiddenLimit) observe(status int, now time.Time) {
 	if status != http.StatusTooManyRequests && status < http.StatusInternalServerError {
 		h.passed = h.passedAt(now) + 1
 		h.lastPassed = now
+		if h.passed >= trialUntil {
+			h.trialEnd = now
+		}
 		return
 	}
 
@@ -74,6 +93,7 @@ func (h *hiddenLimit) suspect(now time.Time) {
 	}
 
 	h.suspectedUntil = now.Add(suspicion.AfterFailures(h.suspicions))
+	h.trialEnd = time.Time{}
 }
 
 func (h *hiddenLimit) rateAt(now time.Time) rate {
@@ -103,22 +123,39 @@ func (c *Caller) RemainingJobPause() time.Duration {
 	if c.limiter.declared != 0 {
 		return 0
 	}
+	if time.Now().Before(c.limiter.hidden.trialEnd) {
+		return trialRecheck
+	}
 	return max(time.Until(c.limiter.hidden.recoveryStart.Add(jobPause)), 0)
 }
 
-// ReserveOptional reports whether a request that isn't needed may be made after a delay. It may not if the agent
-// declares no rate limit, and has recently responded as if it had one.
-func (l *Limiter) ReserveOptional(after time.Duration) bool {
+// PlanOptional returns when to make a request that isn't needed: after the usual delay, or during a trial after the
+// shortest one. It returns false if the agent declares no rate limit, and has recently responded as if it had one.
+func (l *Limiter) PlanOptional(usual, shortest time.Duration) (time.Duration, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	now := time.Now()
-	if l.declared == 0 && now.Before(l.hidden.suspectedUntil) {
-		return false
+	if l.declared != 0 {
+		return usual, true
+	}
+	return l.hidden.planOptional(usual, shortest, time.Now())
+}
+
+func (h *hiddenLimit) planOptional(usual, shortest time.Duration, now time.Time) (time.Duration, bool) {
+	if now.Before(h.suspectedUntil) {
+		return 0, false
+	}
+	if h.trialEnd.IsZero() && h.passedAt(now) >= trialFrom {
+		h.trialEnd = now.Add(maxTrial)
 	}
 
-	if at := now.Add(after); at.After(l.hidden.lastOptional) {
-		l.hidden.lastOptional = at
+	delay := usual
+	if now.Before(h.trialEnd) {
+		delay = shortest
 	}
-	return true
+
+	if at := now.Add(delay); at.After(h.lastOptional) {
+		h.lastOptional = at
+	}
+	return delay, true
 }

@@ -69,7 +69,7 @@ func TestTimeWithoutOptionalRequests(t *testing.T) {
 				caller.RecordStatus(tc.status)
 
 				began := time.Now()
-				for !limiter.ReserveOptional(0) {
+				for !allowsOptional(limiter) {
 					time.Sleep(time.Minute)
 				}
 				if got := time.Since(began); got != tc.want {
@@ -103,11 +103,9 @@ func TestRecoveryFromA503(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				limiter := NewLimiter(0)
 				caller := limiter.NewCaller("books")
-				for range tc.passed {
-					caller.RecordStatus(http.StatusOK)
-				}
+				recordPassed(caller, tc.passed)
 				if tc.hadOptional {
-					limiter.ReserveOptional(0)
+					limiter.PlanOptional(0, 0)
 				}
 
 				caller.RecordStatus(http.StatusServiceUnavailable)
@@ -126,5 +124,52 @@ func TestRecoveryFromA503(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestTrialOfOptionalRequests(t *testing.T) {
+	for name, tc := range map[string]struct {
+		declared int
+		// before and after are the requests that pass before and after the first optional one.
+		before, after int
+		wait          time.Duration
+		wantTrial     bool
+	}{
+		"there is none while requests are few":       {before: 30},
+		"it begins near the lowest limits":           {before: 40, wantTrial: true},
+		"it ends when many requests have passed":     {before: 40, after: 90},
+		"it ends after five seconds":                 {before: 40, wait: 5 * time.Second},
+		"there is none if many requests have passed": {before: 130},
+		"there is none if the limit is declared":     {declared: 600, before: 40},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				limiter := NewLimiter(tc.declared)
+				caller := limiter.NewCaller("books")
+				recordPassed(caller, tc.before)
+				limiter.PlanOptional(time.Second, time.Millisecond)
+				recordPassed(caller, tc.after)
+				time.Sleep(tc.wait)
+
+				delay, _ := limiter.PlanOptional(time.Second, time.Millisecond)
+
+				hurries := delay == time.Millisecond
+				jobsWait := caller.RemainingJobPause() > 0
+				if hurries != tc.wantTrial || jobsWait != tc.wantTrial {
+					t.Errorf("optional requests hurry: %t, jobs wait: %t; want %t for both", hurries, jobsWait, tc.wantTrial)
+				}
+			})
+		})
+	}
+}
+
+func allowsOptional(limiter *Limiter) bool {
+	_, allowed := limiter.PlanOptional(0, 0)
+	return allowed
+}
+
+func recordPassed(caller *Caller, requests int) {
+	for range requests {
+		caller.RecordStatus(http.StatusOK)
 	}
 }
