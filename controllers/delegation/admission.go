@@ -132,6 +132,7 @@ func (r *Reconciler) trackUsage() handler.Funcs {
 				r.observeStop(e.ObjectOld.(*v1alpha1.Delegation))
 			}
 			r.observeUsage(d)
+			r.countPredecessorRequest(e.ObjectOld.(*v1alpha1.Delegation), d)
 		},
 
 		DeleteFunc: func(_ context.Context, e event.DeleteEvent, _ workQueue) {

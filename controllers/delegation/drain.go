@@ -11,6 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // This file drains the controller when the manager shuts down. No new call starts, but an open attempt continues until
@@ -58,6 +61,20 @@ func (rc *reconciliation) yieldToSuccessor(ctx context.Context) (context.Context
 	return ctx, func() {
 		stop()
 		cancel(nil)
+	}
+}
+
+// countPredecessorRequest counts a request against the agent's rate limit when the response to another manager's
+// message is recorded. That manager has been draining, and may have had to read the task's history.
+func (r *Reconciler) countPredecessorRequest(old, d *v1alpha1.Delegation) {
+	wasAccepted := old.Status.Delivery.State == v1alpha1.DeliveryAccepted
+	if wasAccepted || d.Status.Delivery.State != v1alpha1.DeliveryAccepted {
+		return
+	}
+
+	attempt := record.Read(old).Attempt
+	if attempt != nil && attempt.Holder != r.Self {
+		r.Agents.CountForeignRequest(d.AgentKey())
 	}
 }
 

@@ -5,6 +5,7 @@ package agentpool
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"time"
 
@@ -262,6 +263,10 @@ func unreachableMessage(result wire.Result) string {
 	}
 	if result.Code == wire.CodeLoginRedirect {
 		return failure + ". Check the credentials in spec.authentication or its Secret"
+	}
+
+	if result.HTTPStatus == http.StatusServiceUnavailable {
+		return failure + ". Check that the agent is running, or declare its rate limit in spec.delivery.requestsPerMinute"
 	}
 
 	return failure + ". Check that the agent is running and its URL is correct"

@@ -144,6 +144,16 @@ func (p *Pool) NewCaller(ra *v1alpha1.RemoteAgent) *ratelimit.Caller {
 	return p.ensureState(ra).limiter.NewCaller(ra.Namespace)
 }
 
+// CountForeignRequest counts a request that another manager has made against an agent's rate limit.
+func (p *Pool) CountForeignRequest(name types.NamespacedName) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if state := p.agents[name]; state != nil {
+		state.limiter.CountForeignRequest()
+	}
+}
+
 // ensureState returns the state of a RemoteAgent with its current rate limit, and creates the state if needed.
 func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	p.mu.Lock()

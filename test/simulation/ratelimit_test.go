@@ -130,6 +130,19 @@ var rateLimitScenarios = map[string]func(*world){
 		time.Sleep(5 * time.Minute) // all jobs end
 		a.expectNoThrottling()
 	},
+	"a successor leaves room for the histories that a draining manager reads": func(w *world) {
+		limited := traits{holdsResponse: true, storesLate: true, respondsWithoutHistory: true, lookup: v1alpha1.LookupNone}
+		limited.rateLimit = rateLimit{perMinute: 60, slides: true}
+		limited.limits = v1alpha1.Delivery{RequestsPerMinute: 60, MaxInFlight: 16}
+		_, a := w.setUpLeader(limited)
+		a.submitBatch(books, 60, script{Name: "pay", Work: 40 * time.Second})
+		time.Sleep(40 * time.Second) // 16 sends are open, and the rest are queued
+
+		w.restartManager()
+
+		time.Sleep(5 * time.Minute) // all jobs end
+		a.expectNoThrottling()
+	},
 	"no message is sent if its time ends between the ping and its turn": func(w *world) {
 		a := w.setUp(withDeclaredRate(1, traits{}))
 		time.Sleep(3 * time.Minute) // the rate limit recovers from the agent's discovery

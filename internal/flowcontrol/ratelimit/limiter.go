@@ -89,11 +89,14 @@ type token struct {
 func NewLimiter(perMinute int) *Limiter {
 	l := &Limiter{pauses: map[string]pause{}}
 	l.SetLimit(perMinute)
-
-	// The previous leader may have just made a request, so one token starts in its cooldown.
-	l.request(&token{}, "", fair.ForFollowUp, nil)
+	l.CountForeignRequest() // the previous leader may have just made one
 
 	return l
+}
+
+// CountForeignRequest takes the next token for a request that another process has made. The token returns unspent.
+func (l *Limiter) CountForeignRequest() {
+	l.request(&token{}, "", fair.ForFollowUp, func() {})
 }
 
 // SetLimit changes the number of requests per minute. Tokens that are already spent keep their cooldown.
