@@ -69,6 +69,7 @@ func TestWritesToFinishedDelegationsEraseNothing(t *testing.T) {
 			},
 			wantChange: func(d *v1alpha1.Delegation) {
 				d.Status.Delivery.Internal.Format = record.StatusFormat
+				d.Status.Delivery.Internal.Standalone = true
 				d.Status.Delivery.Duplicates = append(d.Status.Delivery.Duplicates, v1alpha1.DuplicateTask{
 					TaskID:       "task-1",
 					Cancellation: v1alpha1.CancellationAccepted,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -66,7 +67,12 @@ func (p *plugin) listCandidates(
 	}
 
 	others, err := p.listRelated(ctx, cachedVersion, exceptPhases(v1alpha1.PhaseCompleted))
-	completed := &v1alpha1.Delegation{Status: outlineStatus(v1alpha1.PhaseCompleted, v1alpha1.ReasonResultMissing)}
+
+	completed := &v1alpha1.Delegation{}
+	completed.Status.Phase = v1alpha1.PhaseCompleted
+	completed.Status.Conditions = []metav1.Condition{
+		{Type: v1alpha1.ConditionReady, Reason: string(v1alpha1.ReasonResultMissing)},
+	}
 	if err != nil || !matches(completed) {
 		return others, err
 	}

@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -70,7 +71,9 @@ func parseOutlines(table *metav1.Table, namespace string) ([]*v1alpha1.Delegatio
 		d := &v1alpha1.Delegation{}
 		d.Namespace = namespace
 		d.Name = cell("Name")
-		d.Status = outlineStatus(v1alpha1.Phase(cell("Phase")), v1alpha1.Reason(cell("Reason")))
+		if err := decodeOutlineStatus(cell("Phase"), cell("Reason"), &d.Status); err != nil {
+			return nil, err
+		}
 		if job := cell("Continues"); job != "" {
 			d.Spec.Continues = &v1alpha1.QuestionReference{Name: job}
 		}
@@ -85,7 +88,10 @@ func parseOutlines(table *metav1.Table, namespace string) ([]*v1alpha1.Delegatio
 	return outlines, nil
 }
 
-func outlineStatus(phase v1alpha1.Phase, reason v1alpha1.Reason) v1alpha1.DelegationStatus {
-	ready := metav1.Condition{Type: v1alpha1.ConditionReady, Reason: string(reason)}
-	return v1alpha1.DelegationStatus{Phase: phase, Conditions: []metav1.Condition{ready}}
+// decodeOutlineStatus decodes the status that the cells stand for.
+func decodeOutlineStatus(phase, reason string, into *v1alpha1.DelegationStatus) error {
+	ready := map[string]any{"type": v1alpha1.ConditionReady, "reason": reason}
+	status := map[string]any{"phase": phase, "conditions": []any{ready}}
+
+	return runtime.DefaultUnstructuredConverter.FromUnstructured(status, into)
 }

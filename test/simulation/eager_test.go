@@ -36,10 +36,10 @@ var eagerScenarios = map[string]func(*world){
 
 		w.expect(requests <= 8, "the agent got %d requests; want at most 8", requests)
 	},
-	"eager polls cost no message at a limit per minute with 429": messagesAfterEagerPolls(rateLimit{perMinute: 60}),
-	"eager polls cost no message at a limit per minute with 503": messagesAfterEagerPolls(rateLimit{perMinute: 60, hides429: true}),
-	"eager polls cost no message at a sliding window with 503":   messagesAfterEagerPolls(rateLimit{perMinute: 60, slides: true, hides429: true}),
-	"eager polls cost no message at a token bucket with 503":     messagesAfterEagerPolls(rateLimit{perMinute: 60, burst: 20, hides429: true}),
+	"no job is refused at a limit per minute with 429": messagesAfterEagerPolls(rateLimit{perMinute: 60}),
+	"no job is refused at a limit per minute with 503": messagesAfterEagerPolls(rateLimit{perMinute: 60, hides429: true}),
+	"no job is refused at a sliding window with 503":   messagesAfterEagerPolls(rateLimit{perMinute: 60, slides: true, hides429: true}),
+	"no job is refused at a token bucket with 503":     messagesAfterEagerPolls(rateLimit{perMinute: 60, burst: 20, hides429: true}),
 	"jobs are sent while eager polls show that there is no low limit": func(w *world) {
 		a := w.setUp(traits{})
 

@@ -29,7 +29,7 @@ func TestQueuedRequestsPassWhenALimitIsLifted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limiter := NewLimiter(60)
 		for range 100 {
-			go spend(t, limiter.NewCaller("books"))
+			go func() { _ = limiter.NewCaller("books").Spend(t.Context()) }()
 		}
 		synctest.Wait()
 

@@ -122,7 +122,7 @@ func openStream(t *testing.T, address, token string) stream {
 	}
 	r.Header.Set("Authorization", strings.TrimPrefix(token, "Authorization: "))
 
-	got, err := http.DefaultClient.Do(r) //nolint:bodyclose // the cleanup closes it
+	got, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
