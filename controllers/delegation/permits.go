@@ -183,7 +183,7 @@ func (r *Reconciler) acquireForCall(rc *reconciliation, call outbox.Call) error 
 		return errShutdown
 	}
 
-	if err := r.requireNoJobPause(rc, call); err != nil {
+	if err := r.requireNoMessagePause(rc, call); err != nil {
 		return err
 	}
 	if err := r.acquireRateToken(rc, priority, call.Until); err != nil {

@@ -49,16 +49,14 @@ func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority
 	return &queuedError{limit: record.LimitRequestsPerMinute, until: until}
 }
 
-// requireNoJobPause returns a *queuedError if a job's message is likely to be refused with a 503, which would make it
-// Unknown. It lets a message pass that can be replayed or would miss its deadline, and a reply, whose question may time
-// out at the agent.
-func (r *Reconciler) requireNoJobPause(rc *reconciliation, call outbox.Call) error {
-	sendsJob := call.Operation == wire.SendMessage && rc.delegation.Spec.Continues == nil
-	if !sendsJob || rc.agent.Deduplicates {
+// requireNoMessagePause returns a *queuedError if a message is likely to be refused with a 503, which would make it
+// Unknown. It lets a message pass that can be replayed, or that would miss its deadline.
+func (r *Reconciler) requireNoMessagePause(rc *reconciliation, call outbox.Call) error {
+	if call.Operation != wire.SendMessage || rc.agent.Deduplicates {
 		return nil
 	}
 
-	pause := rc.rateLimit().RemainingJobPause()
+	pause := rc.rateLimit().RemainingMessagePause(rc.delegation.Spec.Continues != nil)
 	pauseEnd := r.Clock.Now().Add(pause)
 	missesDeadline := !call.Until.IsZero() && call.Until.Before(pauseEnd)
 	if pause == 0 || missesDeadline {

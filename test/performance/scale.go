@@ -15,6 +15,9 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
 
+// containerMemoryLimit is what the manager derives from the chart's limit of 512 MiB when it runs in a container.
+const containerMemoryLimit = "460MiB"
+
 // measureScale measures the start of a manager that finds many finished Delegations and some unsent ones.
 func (l *lab) measureScale() {
 	l.startControlPlane(withoutFsync)
@@ -29,6 +32,7 @@ func (l *lab) measureScale() {
 	active.startWatch()
 	listed := l.timePlainList()
 
+	l.t.Setenv("GOMEMLIMIT", containerMemoryLimit)
 	l.startManager(testenv.Binary(l.t, "manager"))
 	active.awaitEvent(completed, unsent)
 	time.Sleep(l.scaleTime(5 * time.Second)) // work of low priority counts for the peak too

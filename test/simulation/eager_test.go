@@ -46,7 +46,7 @@ var eagerScenarios = map[string]func(*world){
 		for i := range 6 {
 			name := fmt.Sprint("pay-", i)
 			a.submit(books, script{Name: name, Work: time.Minute})
-			time.Sleep(7 * time.Second) // longer than a job waits for the polls
+			time.Sleep(12 * time.Second) // longer than a job waits for the polls
 			w.expect(a.hasStarted(name), "%s hasn't begun", name)
 		}
 	},

@@ -27,15 +27,15 @@ const (
 )
 
 // Optional requests that approach a low limit slowly stay just below it for a while, and a message in that time would
-// be the first request to be refused. So they cross the range of low limits once and quickly, while new jobs wait.
+// be the first request to be refused. So they cross the range of low limits once and quickly, while messages wait.
 const (
 	// trialFrom and trialUntil are requests that have passed in the last minute. A limit of 60 for each minute of the
 	// clock lets up to 120 pass.
-	trialFrom  = 35
+	trialFrom  = 25
 	trialUntil = 125
 	// maxTrial ends the trial of a slow agent.
-	maxTrial = 5 * time.Second
-	// trialRecheck is how soon a waiting job sees that the trial has ended.
+	maxTrial = 10 * time.Second
+	// trialRecheck is how soon a waiting message sees that the trial has ended.
 	trialRecheck = 250 * time.Millisecond
 )
 
@@ -115,18 +115,23 @@ func (c *Caller) RecordStatus(status int) {
 	c.limiter.hidden.observe(status, time.Now())
 }
 
-// RemainingJobPause returns how long a message is likely to be refused with a 503 because of optional requests.
-func (c *Caller) RemainingJobPause() time.Duration {
+// RemainingMessagePause returns how long a message should wait, because optional requests may get it a 503.
+// A reply waits only for a trial, since its question may time out at the agent during a recovery.
+func (c *Caller) RemainingMessagePause(isReply bool) time.Duration {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
 
-	if c.limiter.declared != 0 {
+	hidden := &c.limiter.hidden
+	switch {
+	case c.limiter.declared != 0:
 		return 0
-	}
-	if time.Now().Before(c.limiter.hidden.trialEnd) {
+	case time.Now().Before(hidden.trialEnd):
 		return trialRecheck
+	case isReply:
+		return 0
+	default:
+		return max(time.Until(hidden.recoveryStart.Add(jobPause)), 0)
 	}
-	return max(time.Until(c.limiter.hidden.recoveryStart.Add(jobPause)), 0)
 }
 
 // PlanOptional returns when to make a request that isn't needed: after the usual delay, or during a trial after the

@@ -111,7 +111,7 @@ func TestRecoveryFromA503(t *testing.T) {
 				caller.RecordStatus(http.StatusServiceUnavailable)
 				time.Sleep(tc.wait)
 
-				if got := caller.RemainingJobPause(); got != tc.wantPause {
+				if got := caller.RemainingMessagePause(false); got != tc.wantPause {
 					t.Errorf("jobs wait for %s, want %s", got, tc.wantPause)
 				}
 
@@ -135,10 +135,10 @@ func TestTrialOfOptionalRequests(t *testing.T) {
 		wait          time.Duration
 		wantTrial     bool
 	}{
-		"there is none while requests are few":       {before: 30},
+		"there is none while requests are few":       {before: 20},
 		"it begins near the lowest limits":           {before: 40, wantTrial: true},
 		"it ends when many requests have passed":     {before: 40, after: 90},
-		"it ends after five seconds":                 {before: 40, wait: 5 * time.Second},
+		"it ends after ten seconds":                  {before: 40, wait: 10 * time.Second},
 		"there is none if many requests have passed": {before: 130},
 		"there is none if the limit is declared":     {declared: 600, before: 40},
 	} {
@@ -154,9 +154,9 @@ func TestTrialOfOptionalRequests(t *testing.T) {
 				delay, _ := limiter.PlanOptional(time.Second, time.Millisecond)
 
 				hurries := delay == time.Millisecond
-				jobsWait := caller.RemainingJobPause() > 0
-				if hurries != tc.wantTrial || jobsWait != tc.wantTrial {
-					t.Errorf("optional requests hurry: %t, jobs wait: %t; want %t for both", hurries, jobsWait, tc.wantTrial)
+				repliesWait := caller.RemainingMessagePause(true) > 0
+				if hurries != tc.wantTrial || repliesWait != tc.wantTrial {
+					t.Errorf("optional requests hurry: %t, replies wait: %t; want %t for both", hurries, repliesWait, tc.wantTrial)
 				}
 			})
 		})
