@@ -19,9 +19,11 @@ var suspicion = backoff.Policy{Min: 10 * time.Minute, Max: 24 * time.Hour}
 
 const (
 	// A recovery follows if optional requests have met a 503. For as long as a gateway counts them, new jobs wait.
-	// Until the calls that have piled up meanwhile are through, all requests are spaced out.
-	jobPause     = time.Minute
-	recoveryTime = 2 * time.Minute
+	jobPause = time.Minute
+	// All requests are spaced out until the calls that have piled up are through, which shows when none has had to
+	// wait for recoveryCalm. Releasing them at once would exceed the limit again.
+	recoveryCalm = time.Minute
+	maxRecovery  = 10 * time.Minute
 	// minRecoveryRate is the lowest limit that is assumed.
 	minRecoveryRate rate = 60
 )
@@ -58,6 +60,8 @@ type hiddenLimit struct {
 	// recoveryStart is the lastOptional that a 503 has followed, and recoveryRate is half of what had passed by then.
 	recoveryStart time.Time
 	recoveryRate  rate
+	// lastWait is when a request of the recovery last had to wait, or else the end of the jobPause.
+	lastWait time.Time
 }
 
 func (h *hiddenLimit) observe(status int, now time.Time) {
@@ -76,6 +80,7 @@ func (h *hiddenLimit) observe(status int, now time.Time) {
 	if status == http.StatusServiceUnavailable && h.rateAt(now) == 0 {
 		h.recoveryRate = max(minRecoveryRate, rate(h.passedAt(now)/2))
 		h.recoveryStart = h.lastOptional
+		h.lastWait = h.lastOptional.Add(jobPause)
 	}
 }
 
@@ -97,10 +102,18 @@ func (h *hiddenLimit) suspect(now time.Time) {
 }
 
 func (h *hiddenLimit) rateAt(now time.Time) rate {
-	if now.Before(h.recoveryStart.Add(recoveryTime)) {
-		return h.recoveryRate
+	isCalm := now.Sub(h.lastWait) >= recoveryCalm
+	if isCalm || now.Sub(h.recoveryStart) >= maxRecovery {
+		return 0
 	}
-	return 0
+	return h.recoveryRate
+}
+
+// observeWait prolongs a recovery.
+func (h *hiddenLimit) observeWait(now time.Time) {
+	if h.rateAt(now) != 0 && now.After(h.lastWait) {
+		h.lastWait = now
+	}
 }
 
 // RecordStatus records the HTTP status of a response.

@@ -96,7 +96,7 @@ func TestRecoveryFromA503(t *testing.T) {
 			hadOptional: true, passed: 240, wantPause: time.Minute, wantTime: 9 * interval / 2,
 		},
 		"jobs resume after a minute":       {hadOptional: true, wait: time.Minute, wantTime: 9 * interval},
-		"it ends after two minutes":        {hadOptional: true, wait: 2 * time.Minute},
+		"it ends after a calm minute":      {hadOptional: true, wait: 2 * time.Minute},
 		"needed requests alone cause none": {passed: 240},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -125,6 +125,24 @@ func TestRecoveryFromA503(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRecoveryLastsWhileRequestsWaitButAtMostTenMinutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limiter := NewLimiter(0)
+		caller := limiter.NewCaller("books")
+		limiter.PlanOptional(0, 0)
+		caller.RecordStatus(http.StatusServiceUnavailable)
+		began := time.Now()
+
+		for range 1000 {
+			spend(t, caller)
+		}
+
+		if took := time.Since(began); (took - 10*time.Minute).Abs() > 2*interval {
+			t.Errorf("1,000 requests took %s, want ten minutes", took)
+		}
+	})
 }
 
 func TestTrialOfOptionalRequests(t *testing.T) {

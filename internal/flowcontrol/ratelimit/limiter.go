@@ -128,6 +128,7 @@ func (l *Limiter) request(t *token, namespace string, priority fair.Priority, wa
 		Priority:  priority,
 		Limits:    []fair.Limit{{Permits: limit.burst()}},
 		Wake: func() {
+			l.hidden.observeWait(time.Now())
 			l.startExpiryLocked(t)
 			wake()
 		},
