@@ -308,7 +308,7 @@ var rateLimitScenarios = map[string]func(*world){
 		w.expectEnd(travel, "trip-29", 20*time.Second, v1alpha1.PhaseCompleted)
 	},
 	"a message that gets a 429 delays only the new jobs of its namespace, for a minute": func(w *world) {
-		a := w.setUp(traits{limits: v1alpha1.Delivery{MaxInFlight: 1}})
+		a := w.setUp(traits{limits: v1alpha1.Delivery{MaxInFlight: 1}, pollInterval: 2 * time.Second})
 		a.submit(books, script{Name: "running", Work: 10 * time.Minute})
 		a.submit(books, script{Name: "asking", Work: time.Second, Questions: 1})
 		time.Sleep(10 * time.Second) // one task works, and the other asks

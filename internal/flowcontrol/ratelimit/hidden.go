@@ -18,10 +18,10 @@ import (
 var suspicion = backoff.Policy{Min: 10 * time.Minute, Max: 24 * time.Hour}
 
 const (
-	// A recovery follows if optional requests have met a 503. For as long as a gateway counts them, new jobs wait.
-	jobPause = time.Minute
-	// All requests are spaced out until the calls that have piled up are through, which shows when none has had to
-	// wait for recoveryCalm. Releasing them at once would exceed the limit again.
+	// limitWindow is how long a gateway is assumed to count a request.
+	limitWindow = time.Minute
+	// A recovery follows if optional requests have met a limit. It spaces all requests out, with replies first, until
+	// none has had to wait for recoveryCalm. Releasing the calls that have piled up would exceed the limit again.
 	recoveryCalm = time.Minute
 	maxRecovery  = 10 * time.Minute
 	// minRecoveryRate is the lowest limit that is assumed.
@@ -57,10 +57,13 @@ type hiddenLimit struct {
 	// suspicions counts how often they were ended, since the last day on which they weren't.
 	suspicions int
 
-	// recoveryStart is the lastOptional that a 503 has followed, and recoveryRate is half of what had passed by then.
+	// jobsResume is when a gateway that has responded with 503 no longer counts the optional requests.
+	jobsResume time.Time
+
+	// recoveryStart is the lastOptional that a refusal has followed, and recoveryRate is half of what had passed by then.
 	recoveryStart time.Time
 	recoveryRate  rate
-	// lastWait is when a request of the recovery last had to wait, or else the end of the jobPause.
+	// lastWait is when a request of the recovery last had to wait, or else the end of the limitWindow.
 	lastWait time.Time
 }
 
@@ -77,11 +80,21 @@ func (h *hiddenLimit) observe(status int, now time.Time) {
 	h.suspect(now)
 
 	// A message can be repeated after a 429. A 503, with which nginx enforces a limit, leaves it in doubt.
-	if status == http.StatusServiceUnavailable && h.rateAt(now) == 0 {
-		h.recoveryRate = max(minRecoveryRate, rate(h.passedAt(now)/2))
-		h.recoveryStart = h.lastOptional
-		h.lastWait = h.lastOptional.Add(jobPause)
+	if status == http.StatusServiceUnavailable {
+		h.jobsResume = h.lastOptional.Add(limitWindow)
+		h.beginRecovery(now)
 	}
+}
+
+// beginRecovery has no effect unless optional requests have just been made.
+func (h *hiddenLimit) beginRecovery(now time.Time) {
+	if h.rateAt(now) != 0 {
+		return
+	}
+
+	h.recoveryRate = max(minRecoveryRate, rate(h.passedAt(now)/2))
+	h.recoveryStart = h.lastOptional
+	h.lastWait = h.lastOptional.Add(limitWindow)
 }
 
 // passedAt returns an exponential moving average, which needs no list of the requests.
@@ -143,7 +156,7 @@ func (c *Caller) RemainingMessagePause(isReply bool) time.Duration {
 	case isReply:
 		return 0
 	default:
-		return max(time.Until(hidden.recoveryStart.Add(jobPause)), 0)
+		return max(time.Until(hidden.jobsResume), 0)
 	}
 }
 

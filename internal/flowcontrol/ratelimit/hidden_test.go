@@ -127,6 +127,24 @@ func TestRecoveryFromA503(t *testing.T) {
 	}
 }
 
+func TestA429AfterOptionalRequestsSpacesRequestsOutButPausesNoJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limiter := NewLimiter(0)
+		limiter.PlanOptional(0, 0)
+
+		limiter.NewCaller("books").Pause(0)
+
+		caller := limiter.NewCaller("travel")
+		first := spend(t, caller)
+		if got := spend(t, caller).Sub(first); got != interval {
+			t.Errorf("the next request followed after %s, want %s", got, interval)
+		}
+		if got := caller.RemainingMessagePause(false); got != 0 {
+			t.Errorf("jobs wait for %s, want no wait", got)
+		}
+	})
+}
+
 func TestRecoveryLastsWhileRequestsWaitButAtMostTenMinutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limiter := NewLimiter(0)

@@ -193,12 +193,14 @@ func (l *Limiter) isExhausted() bool {
 	return limit != 0 && taken >= limit.burst()
 }
 
-// pause starts or extends the pause of a namespace.
+// pause starts or extends the pause of a namespace after a 429.
 func (l *Limiter) pause(namespace string, length time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	now := time.Now()
+	l.hidden.beginRecovery(now)
+
 	next := pause{end: now.Add(length), length: length}
 	if current := l.pauses[namespace]; current.end.After(now) {
 		next.length = max(length, current.length)
