@@ -176,6 +176,8 @@ func (c *stubCluster) get(t *testing.T, path string, wantStatus int) string {
 	if response.Code != wantStatus {
 		t.Fatalf("%s: status %d, want %d\n%s", path, response.Code, wantStatus, response.Body)
 	}
+
+	synctest.Wait() // the page doesn't wait until the index has opened its watch
 	return response.Body.String()
 }
 
