@@ -34,6 +34,9 @@ To print only the main result, use kubectl delegation result.
 --save verifies their digests and writes them to a directory. Links are never fetched. If a result can't be saved, the
 others still are, and the exit code is 1. For several jobs, results are named DELEGATION/NAME.
 
+A file keeps the agent's name for it, without directories and unsafe characters. -o prints its stored name, which is
+ASCII. --show takes either name, and --from-artifact takes the stored one.
+
 Results in a bucket are read with your own AWS_* variables or AWS profile, from the server that the manager used.
 AWS_ENDPOINT_URL overrides that server.
 
@@ -91,45 +94,58 @@ func (a *artifactsCommand) run(ctx context.Context, names []string) error {
 	all := a.listAll(targets, single)
 	switch {
 	case a.dir != "":
-		return cmp.Or(a.saveStored(ctx, all), checkAllListed(targets))
+		return cmp.Or(a.saveStored(ctx, withFileNames(all)), checkAllListed(targets))
 	case a.show != "":
 		return a.printOne(ctx, targets[0], all)
 	case a.isForProgram():
-		return printList(a.plugin, all, func(e v1alpha1.ArtifactStatus) string { return e.Name })
+		return printList(a.plugin, withStoredNames(all), func(e v1alpha1.ArtifactStatus) string { return e.Name })
 	case len(all) > 0:
-		a.printTable(screen.Artifacts(all))
-		a.suggestResult(targets[0], single)
+		a.printTable(screen.Artifacts(withFileNames(all)))
+		if single {
+			a.suggestCommands(targets[0], all)
+		}
 	}
 
 	return nil
 }
 
-func (a *artifactsCommand) suggestResult(job *v1alpha1.Delegation, single bool) {
-	if main := job.Status.Result.Artifact; single && main != "" && isCompletedJob(job) {
-		a.note("To print the main result, %s: %s", main, a.prompt.Command("result", job))
+func (a *artifactsCommand) suggestCommands(job *v1alpha1.Delegation, all []artifact) {
+	if !isCompletedJob(job) {
+		return
+	}
+
+	if main, ok := findArtifact(all, job.Status.Result.Artifact); ok {
+		a.note("To print the main result, %s: %s", main.fileName, a.prompt.Command("result", job))
+	}
+
+	own := all[:len(job.Status.Artifacts)]
+	if at := slices.IndexFunc(own, func(e artifact) bool { return e.fileName != e.Name }); at >= 0 {
+		a.note("--from-artifact takes stored names, such as %s for %s. To list them, add -o name.",
+			own[at].Name, own[at].fileName)
 	}
 }
 
 // listAll returns the results of jobs. Unless the user has named a single job, their names begin with their job's.
-func (a *artifactsCommand) listAll(jobs []*v1alpha1.Delegation, single bool) (all []v1alpha1.ArtifactStatus) {
+func (a *artifactsCommand) listAll(jobs []*v1alpha1.Delegation, single bool) (all []artifact) {
 	for _, d := range jobs {
+		prefix := ""
+		if !single {
+			prefix = d.Name + "/"
+		}
+		if a.allNamespaces {
+			prefix = d.Namespace + "/" + prefix
+		}
+
 		for _, e := range a.list(d) {
-			if !single {
-				e.Name = d.Name + "/" + e.Name
-			}
-			if a.allNamespaces {
-				e.Name = d.Namespace + "/" + e.Name
-			}
-			all = append(all, e)
+			all = append(all, e.withPrefix(prefix))
 		}
 	}
 
 	return all
 }
 
-// list returns a job's results, and its questions' attachments with a prefix such as "question-1-". It warns about
-// anything that is missing.
-func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatus {
+// list is like listArtifacts, and warns about anything that is missing.
+func (a *artifactsCommand) list(d *v1alpha1.Delegation) []artifact {
 	inBackoff := d.Status.Reason() == v1alpha1.ReasonRetrying && d.Status.TaskID != ""
 	if inBackoff || record.IsRetryPending(d) {
 		a.note("%s is waiting for a retry; these are the results of the task that failed.", d.Name)
@@ -139,14 +155,7 @@ func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatu
 		a.note("warning: %s is %s, so these aren't the results of completed work.", d.Name, state.Phase(d))
 	}
 
-	entries := results.List(d.Status.Results)
-	for _, q := range d.Status.Questions {
-		for _, e := range results.List(q.Results) {
-			e.Name = fmt.Sprintf("question-%d-%s", q.Number, e.Name)
-			entries = append(entries, e)
-		}
-	}
-
+	entries := listArtifacts(d)
 	if len(entries) == 0 {
 		a.note("%s has no artifacts; its phase is %s.", d.Name, state.Phase(d))
 	}
@@ -159,15 +168,15 @@ func (a *artifactsCommand) list(d *v1alpha1.Delegation) []v1alpha1.ArtifactStatu
 }
 
 // printOne prints the entry that --show names.
-func (a *artifactsCommand) printOne(ctx context.Context, d *v1alpha1.Delegation, all []v1alpha1.ArtifactStatus) error {
-	at := slices.IndexFunc(all, func(e v1alpha1.ArtifactStatus) bool { return e.Name == a.show })
-	if at < 0 {
+func (a *artifactsCommand) printOne(ctx context.Context, d *v1alpha1.Delegation, all []artifact) error {
+	found, ok := findArtifact(all, a.show)
+	if !ok {
 		return fmt.Errorf("--show: %s has no %q; %s lists the names", d.Name, a.show, a.prompt.Command("artifacts", d))
 	}
 
-	content, err := results.NewReader(a.client, a.openBucket(), a.namespace).Read(ctx, all[at])
+	content, err := results.NewReader(a.client, a.openBucket(), a.namespace).Read(ctx, found.ArtifactStatus)
 	if err != nil {
-		return err
+		return fmt.Errorf("%s can't be opened: %w", found.fileName, err)
 	}
 
 	return a.printContent(string(content), "")

@@ -31,7 +31,7 @@ func (a *artifactsCommand) saveFromAgent(ctx context.Context, d *v1alpha1.Delega
 	}
 
 	parts := results.Collect(&result, results.EarlierTurns(&d.Status))
-	err = a.save(results.Describe(parts), func(i int) ([]byte, error) {
+	err = a.save(withFileNames(nameArtifacts(results.Describe(parts))), func(i int) ([]byte, error) {
 		if parts[i].URL != "" {
 			return nil, results.ErrLink
 		}
