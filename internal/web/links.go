@@ -4,22 +4,37 @@
 package web
 
 import (
-	"html"
 	"html/template"
 	"net/url"
 	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/parser"
+	gmtext "github.com/yuin/goldmark/text"
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // maxAdditions limits the links and highlights that are added to one text.
 const maxAdditions = 500
 
+// goldmark's own pattern for a URL ends at the first character that isn't ASCII. This one ends at spaces, quotation
+// marks, unpaired brackets and CJK punctuation.
+const (
+	addressChar    = `[^\pZ\p{Cc}\p{Pi}\p{Pf}<>"'\x60\[\]{}|、。，：；！？（）「」『』【】]`
+	addressPattern = `(?:https?://|mailto:)(?:` + addressChar + `|'\pL|\[` + addressChar + `*\])+`
+)
+
 var (
-	// addressOrToken matches a URL without its trailing punctuation, or else a token.
-	addressOrToken = regexp.MustCompile(`\b(?:https?://|mailto:)[^\s<>"'` + "`" + `]*[\w/=#-]|` + token.String())
+	addressSchemes = []string{"http://", "https://", "mailto:"}
+	// addressParser parses a bare URL, without the punctuation of the sentence around it.
+	addressParser = extension.NewLinkifyParser(
+		extension.WithLinkifyAllowedProtocols(addressSchemes),
+		extension.WithLinkifyURLRegexp(regexp.MustCompile(`^`+addressPattern)),
+	)
+	addressOrToken = regexp.MustCompile(`\b(` + addressPattern + `)|` + token.String())
 	// tableLines matches two or more lines of a Markdown table, or of one that is drawn with ASCII or box characters.
 	tableLines  = regexp.MustCompile(`(?m)(?:^[ \t]*(?:[|│┌├└]|\+[-=]).*\n?){2,}`)
 	mailAddress = regexp.MustCompile(`^mailto:[\w.+-]+@[\w.-]+$`)
@@ -43,36 +58,6 @@ func renderLiteral(text string, marked sets.Set[string]) template.HTML {
 	return template.HTML(l.out.String())
 }
 
-// addLinks links the bare URLs in sanitized HTML.
-func addLinks(safe string) template.HTML {
-	var l linker
-	inLink := false
-
-	for safe != "" {
-		escaped, rest, hasTag := strings.Cut(safe, "<")
-		if inLink {
-			l.out.WriteString(escaped)
-		} else {
-			l.writeText(html.UnescapeString(escaped))
-		}
-		if !hasTag {
-			break
-		}
-
-		var tag string
-		tag, safe, _ = strings.Cut(rest, ">")
-		l.out.WriteString("<" + tag + ">")
-
-		if strings.HasPrefix(tag, "a ") {
-			inLink = true
-		} else if tag == "/a" {
-			inLink = false
-		}
-	}
-
-	return template.HTML(l.out.String())
-}
-
 // linker escapes text, and adds up to maxAdditions links and highlights.
 type linker struct {
 	out       strings.Builder
@@ -92,24 +77,38 @@ func (l *linker) writeText(text string) {
 	}
 }
 
-func (l *linker) writeLine(text string) {
+func (l *linker) writeLine(line string) {
 	for l.additions < maxAdditions {
-		match := addressOrToken.FindStringIndex(text)
+		match := addressOrToken.FindStringSubmatchIndex(line)
 		if match == nil {
 			break
 		}
 
-		word := text[match[0]:match[1]]
+		word := line[match[0]:match[1]]
+		if isAddress := match[2] >= 0; isAddress {
+			word = trimAddress(word)
+		}
+
 		opening, closing := l.tags(word)
 		if opening != "" {
 			l.additions++
 		}
 
-		l.out.WriteString(escape(text[:match[0]]) + opening + escape(word) + closing)
-		text = text[match[1]:]
+		l.out.WriteString(escape(line[:match[0]]) + opening + escape(word) + closing)
+		line = line[match[0]+len(word):]
 	}
 
-	l.out.WriteString(escape(text))
+	l.out.WriteString(escape(line))
+}
+
+// trimAddress returns the URL at the start of a match of addressPattern.
+func trimAddress(match string) string {
+	source := []byte(match)
+	link, ok := addressParser.Parse(ast.NewParagraph(), gmtext.NewReader(source), parser.NewContext()).(*ast.AutoLink)
+	if !ok {
+		return match
+	}
+	return string(link.Label(source))
 }
 
 func (l *linker) tags(word string) (opening, closing string) {

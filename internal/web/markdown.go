@@ -4,9 +4,11 @@
 package web
 
 import (
+	"bytes"
 	"fmt"
 	"html/template"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -14,42 +16,37 @@ import (
 	"github.com/yuin/goldmark"
 	"github.com/yuin/goldmark/ast"
 	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/parser"
 	"github.com/yuin/goldmark/renderer"
+	"github.com/yuin/goldmark/renderer/html"
+	gmtext "github.com/yuin/goldmark/text"
 	"github.com/yuin/goldmark/util"
 )
 
-// Markdown beyond these limits can take quadratic time or memory, so it is displayed as plain text.
-const (
-	maxLines              = 20_000
-	maxLineBytes          = 4 << 10
-	maxNesting            = 64
-	maxDelimitersPerBlock = 2000
-	maxTableCellsPerPage  = 20_000
-)
-
-// maxElementsPerPage bounds a page's memory use. One byte of Markdown can become a node of several hundred bytes.
-const maxElementsPerPage = 50_000
-
 // markdownRenderer renders the results on one page.
 type markdownRenderer struct {
-	elements   int
-	tableCells int
+	spent markdownCost
 }
 
 // render returns safe HTML, or "" if the text exceeds a limit. Both safeRenderer and the sanitizer remove all active
 // content, so a bug in one of them isn't exploitable.
 func (m *markdownRenderer) render(text string) template.HTML {
-	cells := m.tableCells + estimateTableCells(text)
-	elements := m.elements + estimateElements(text)
-	if cells > maxTableCellsPerPage || elements > maxElementsPerPage || !isCheapToParse(text) {
+	total := m.spent.plus(text)
+	if !total.fitsPage() || !isCheapToParse(text) {
 		return ""
 	}
-	m.tableCells = cells
-	m.elements = elements
+	m.spent = total
 
 	converter := goldmark.New(
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
-		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(&safeRenderer{}, 0))),
+		goldmark.WithParserOptions(parser.WithInlineParsers(
+			util.Prioritized(narrowedParser{extension.NewStrikethroughParser(), startsStrikethrough}, 500),
+			util.Prioritized(narrowedParser{addressParser, startsAddress}, 999),
+		)),
+		goldmark.WithRendererOptions(html.WithHardWraps(), renderer.WithNodeRenderers(
+			util.Prioritized(&safeRenderer{}, 0),
+			util.Prioritized(extension.NewStrikethroughHTMLRenderer(), 500),
+		)),
 	)
 
 	var out strings.Builder
@@ -58,8 +55,38 @@ func (m *markdownRenderer) render(text string) template.HTML {
 	}
 
 	safe := sanitizer().Sanitize(out.String())
-	return addLinks(touchUps.Replace(safe))
+	return template.HTML(touchUps.Replace(safe))
 }
+
+// narrowedParser runs one of goldmark's parsers only where the rest of the line passes a test.
+type narrowedParser struct {
+	parser.InlineParser
+	applies func(rest []byte) bool
+}
+
+// Parse implements parser.InlineParser.
+func (p narrowedParser) Parse(parent ast.Node, block gmtext.Reader, pc parser.Context) ast.Node {
+	if rest, _ := block.PeekLine(); !p.applies(rest) {
+		return nil
+	}
+	return p.InlineParser.Parse(parent, block, pc)
+}
+
+// startsStrikethrough requires two tildes, because a single one also marks a range, as in 10~20.
+func startsStrikethrough(rest []byte) bool {
+	return bytes.HasPrefix(rest, []byte("~~"))
+}
+
+// startsAddress requires a scheme, at the start or after one separator. goldmark would also link "www.a.b" and "a@b.c".
+func startsAddress(rest []byte) bool {
+	if len(rest) > 0 && bytes.Contains(addressParser.Trigger(), rest[:1]) {
+		rest = rest[1:]
+	}
+	return slices.ContainsFunc(addressSchemes, func(scheme string) bool { return bytes.HasPrefix(rest, []byte(scheme)) })
+}
+
+// lineBreak matches the only HTML that is rendered, because a table cell has no other way to break a line.
+var lineBreak = regexp.MustCompile(`(?i)^<br ?/?>\s*$`)
 
 var touchUps = strings.NewReplacer(
 	// An empty header cell confuses screen readers.
@@ -69,74 +96,9 @@ var touchUps = strings.NewReplacer(
 	"<li>[x] ", `<li class="task">☑ `,
 )
 
-// estimateTableCells includes the empty cells with which the parser pads short rows.
-func estimateTableCells(text string) int {
-	var cells, columns int
-	for line := range strings.Lines(text) {
-		if isBlank(line) {
-			columns = 0
-		}
-
-		columns = max(columns, strings.Count(line, "|"))
-		cells += columns
-	}
-
-	return cells
-}
-
-// estimateElements counts the lines, and the characters that can open a nested block or an inline element.
-func estimateElements(text string) int {
-	elements := 0
-	for line := range strings.Lines(text) {
-		elements += 1 + estimateNesting(line) + countDelimiters(line)
-	}
-
-	return elements
-}
-
-func countDelimiters(line string) int {
-	count := 0
-	for _, delimiter := range "*_[<>`" {
-		count += strings.Count(line, string(delimiter))
-	}
-
-	return count
-}
-
-func isCheapToParse(text string) bool {
-	if strings.Count(text, "\n") > maxLines {
-		return false
-	}
-
-	delimiters := 0
-	for line := range strings.Lines(text) {
-		if len(line) > maxLineBytes || estimateNesting(line) > maxNesting {
-			return false
-		}
-
-		if isBlank(line) {
-			delimiters = 0
-		}
-		delimiters += countDelimiters(line)
-		if delimiters > maxDelimitersPerBlock {
-			return false
-		}
-	}
-
-	return true
-}
-
-func estimateNesting(line string) int {
-	content := strings.TrimLeft(line, " \t>-+*.)0123456789")
-	markers := strings.TrimSuffix(line, content)
-	return strings.Count(markers, " ") + strings.Count(markers, ">") + 4*strings.Count(markers, "\t")
-}
-
-func isBlank(line string) bool { return strings.Trim(line, " \t\r\n") == "" }
-
 var sanitizer = sync.OnceValue(func() *bluemonday.Policy {
 	p := bluemonday.NewPolicy()
-	p.AllowElements("p", "br", "hr", "em", "strong", "code", "pre", "blockquote", "ul", "ol", "li",
+	p.AllowElements("p", "br", "hr", "em", "strong", "del", "code", "pre", "blockquote", "ul", "ol", "li",
 		"h3", "h4", "h5", "h6", "table", "thead", "tbody", "tr", "th", "td")
 	p.AllowAttrs("align").Matching(bluemonday.CellAlign).OnElements("th", "td")
 	p.AllowAttrs("start").Matching(bluemonday.Integer).OnElements("ol")
@@ -147,7 +109,7 @@ var sanitizer = sync.OnceValue(func() *bluemonday.Policy {
 })
 
 // safeRenderer demotes headings below the page's own, turns images into links, prints each link's URL after it, and
-// displays raw HTML as text.
+// displays raw HTML other than a line break as text.
 type safeRenderer struct {
 	// linkBytes is limited, because a short reference can repeat a long URL.
 	linkBytes int
@@ -185,12 +147,12 @@ func (s *safeRenderer) tags(source []byte, node ast.Node) (opening, closing stri
 		level := min(n.Level+2, 6)
 		return fmt.Sprintf("<h%d>", level), fmt.Sprintf("</h%d>", level)
 	case *ast.RawHTML:
+		if lineBreak.Match(n.Segments.Value(source)) {
+			return "<br>", ""
+		}
 		return escape(n.Segments.Value(source)), ""
 	case *ast.HTMLBlock:
-		if n.HasClosure() {
-			closing = escape(n.ClosureLine.Value(source))
-		}
-		return "<pre>" + escape(n.Lines().Value(source)), closing + "</pre>"
+		return htmlBlockTags(source, n)
 	case *ast.FencedCodeBlock:
 		if n.Info != nil {
 			opening = "<em>" + escape(n.Info.Segment.Value(source)) + "\n</em>"
@@ -201,18 +163,41 @@ func (s *safeRenderer) tags(source []byte, node ast.Node) (opening, closing stri
 	case *ast.Image:
 		return s.linkTags(source, n.Destination)
 	case *ast.AutoLink:
-		opening, closing = anchorTags(string(n.URL(source)))
-		return "&lt;" + opening + escape(n.Label(source)), closing + "&gt;"
+		return anchor(resolveEscapes(n.Label(source))), ""
 	}
 	return "", ""
 }
 
-func (s *safeRenderer) linkTags(source, link []byte) (opening, closing string) {
-	s.linkBytes += len(link)
+func htmlBlockTags(source []byte, block *ast.HTMLBlock) (opening, closing string) {
+	content := block.Lines().Value(source)
+	if lineBreak.Match(content) {
+		return "<br>", ""
+	}
+
+	if block.HasClosure() {
+		closing = escape(block.ClosureLine.Value(source))
+	}
+	return "<pre>" + escape(content), closing + "</pre>"
+}
+
+func (s *safeRenderer) linkTags(source, destination []byte) (opening, closing string) {
+	s.linkBytes += len(destination)
 	if s.linkBytes > len(source) {
 		return "", ""
 	}
 
-	opening, closing = anchorTags(string(link))
-	return opening, closing + " (" + escape(link) + ")"
+	link := resolveEscapes(destination)
+	opening, closing = anchorTags(link)
+	return opening, closing + " (" + anchor(link) + ")"
+}
+
+// anchor displays a URL, as a link if that is safe.
+func anchor(link string) string {
+	opening, closing := anchorTags(link)
+	return opening + escape(link) + closing
+}
+
+// resolveEscapes resolves backslash escapes and entities, which goldmark's parser leaves to the renderer.
+func resolveEscapes(link []byte) string {
+	return string(util.ResolveEntityNames(util.ResolveNumericReferences(util.UnescapePunctuations(link))))
 }
