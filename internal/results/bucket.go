@@ -91,17 +91,7 @@ func (b *Bucket) putObject(ctx context.Context, key string, content []byte, size
 
 // readContent returns the content of an entry without verifying its digest.
 func (b *Bucket) readContent(ctx context.Context, namespace string, entry v1alpha1.ArtifactStatus) ([]byte, error) {
-	if b == nil {
-		return nil, ErrNoBucket
-	}
-
-	object, ok := parseLocation(entry.Location)
-	if !ok || !b.mayRead(namespace, object, entry) {
-		return nil, fmt.Errorf("%w: %q isn't a result of namespace %s in the configured bucket",
-			ErrChanged, entry.Location, namespace)
-	}
-
-	source, err := b.sourceOf(entry)
+	source, object, err := b.locate(namespace, entry)
 	if err != nil {
 		return nil, err
 	}
@@ -109,6 +99,36 @@ func (b *Bucket) readContent(ctx context.Context, namespace string, entry v1alph
 	return source.request(ctx, object.bucket, entry.Size, func(ctx context.Context) ([]byte, error) {
 		return source.getObject(ctx, object, entry)
 	})
+}
+
+// checkContent is like readContent, but only asks whether the object exists.
+func (b *Bucket) checkContent(ctx context.Context, namespace string, entry v1alpha1.ArtifactStatus) error {
+	source, object, err := b.locate(namespace, entry)
+	if err != nil {
+		return err
+	}
+
+	_, err = source.request(ctx, object.bucket, 0, func(ctx context.Context) ([]byte, error) {
+		_, err := source.client.StatObject(ctx, object.bucket, object.key, minio.StatObjectOptions{})
+		return nil, explainMissingObject(err, entry)
+	})
+	return err
+}
+
+// locate returns an entry's object and the Bucket that has it, if the namespace may read that object.
+func (b *Bucket) locate(namespace string, entry v1alpha1.ArtifactStatus) (*Bucket, objectRef, error) {
+	if b == nil {
+		return nil, objectRef{}, ErrNoBucket
+	}
+
+	object, ok := parseLocation(entry.Location)
+	if !ok || !b.mayRead(namespace, object, entry) {
+		return nil, objectRef{}, fmt.Errorf("%w: %q isn't a result of namespace %s in the configured bucket",
+			ErrChanged, entry.Location, namespace)
+	}
+
+	source, err := b.sourceOf(entry)
+	return source, object, err
 }
 
 // sourceOf returns the Bucket to read an entry from. A configured Bucket ignores the entry's server, so that a forged
@@ -133,11 +153,8 @@ func (b *Bucket) mayRead(namespace string, object objectRef, entry v1alpha1.Arti
 
 func (b *Bucket) getObject(ctx context.Context, object objectRef, entry v1alpha1.ArtifactStatus) ([]byte, error) {
 	body, info, _, err := b.client.GetObject(ctx, object.bucket, object.key, minio.GetObjectOptions{})
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
-		return nil, fmt.Errorf("%w: %s doesn't exist; a lifecycle rule may have deleted it", ErrChanged, entry.Location)
-	}
 	if err != nil {
-		return nil, err
+		return nil, explainMissingObject(err, entry)
 	}
 	defer func() { _ = body.Close() }()
 
@@ -148,6 +165,14 @@ func (b *Bucket) getObject(ctx context.Context, object objectRef, entry v1alpha1
 	content := make([]byte, entry.Size)
 	_, err = io.ReadFull(body, content)
 	return content, err
+}
+
+// explainMissingObject returns any other error, or nil, unchanged.
+func explainMissingObject(err error, entry v1alpha1.ArtifactStatus) error {
+	if minio.ToErrorResponse(err).Code != minio.NoSuchKey {
+		return err
+	}
+	return fmt.Errorf("%w: %s doesn't exist; a lifecycle rule may have deleted it", ErrChanged, entry.Location)
 }
 
 // request calls send with a timeout, guarded by the circuit breaker. Callers hold memory and call slots that other work

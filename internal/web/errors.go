@@ -19,6 +19,8 @@ var errFormTooLarge = apierrors.NewRequestEntityTooLargeError(
 type errorPage struct {
 	Cause  string
 	Remedy string
+	// Job is the name of a job to link to, if any.
+	Job string
 }
 
 // showError responds with an error page instead of the requested one.
@@ -29,12 +31,24 @@ func (v *visit) showError(cause error) {
 	}
 
 	title, remedy := explainStatus(v.status)
+	if errors.Is(cause, errNoNamespace) {
+		title = "The namespace " + v.Namespace + " doesn't exist"
+		remedy = "Check its spelling, or choose another namespace."
+	}
+	if v.status == http.StatusUnauthorized && v.Request.Method == http.MethodPost {
+		remedy = "It may have expired. Log in again in another tab, and then reload this one to resubmit the form."
+	}
+
 	if err := v.render("error", title, errorPage{Cause: cause.Error(), Remedy: remedy}); err != nil {
 		http.Error(v.w, err.Error(), http.StatusInternalServerError)
 	}
 }
 
 func httpStatus(err error) int {
+	if errors.Is(err, errNoNamespace) {
+		return http.StatusNotFound
+	}
+
 	var status apierrors.APIStatus
 	if errors.As(err, &status) && status.Status().Code >= http.StatusBadRequest {
 		return int(status.Status().Code)
@@ -47,7 +61,7 @@ func explainStatus(status int) (title, remedy string) {
 	case http.StatusUnauthorized:
 		return "The cluster doesn't accept your login", "It may have expired. Log in again."
 	case http.StatusForbidden:
-		return "You may not read this", "Ask an administrator for the view role in this namespace."
+		return "You may not read this", "Check the namespace's spelling, or ask an administrator for the view role in it."
 	case http.StatusNotFound, http.StatusBadRequest:
 		return "Not found", "Check the address. The object may have been deleted."
 	case http.StatusRequestEntityTooLarge:

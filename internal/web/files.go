@@ -9,13 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"html/template"
-	"mime"
 	"net/url"
 	"path"
-	"slices"
 	"strconv"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -38,6 +35,7 @@ const (
 
 // file is a part of a message, a question or a result.
 type file struct {
+	// Name identifies the part. For a result it is the stored name, which can differ from Label.
 	Name string
 	Size int64
 	// Link downloads the content.
@@ -46,6 +44,8 @@ type file struct {
 	URL string
 	// Problem explains why the content is missing.
 	Problem string
+	// Unsent replaces Problem for an input that has no content because its message wasn't sent.
+	Unsent string
 	// Warning describes results that weren't stored. An entry with a warning has no other fields.
 	Warning string
 	// Markdown is the rendered content of a result. It is empty if the content is displayed literally.
@@ -62,10 +62,15 @@ type file struct {
 	// id is the last segment of Link.
 	id        string
 	mediaType string
-	expired   bool
+	fileName  string
 	read      func() ([]byte, error)
-	content   []byte
+	// check fails if the content is gone, without reading it. It is nil if the size isn't known in advance.
+	check   func() error
+	content []byte
 }
+
+// Label returns the name that the user sees.
+func (f file) Label() string { return cmp.Or(f.fileName, f.Name) }
 
 // loadFiles returns the files of a source, with as much content as fits on the page. Notes about omissions come last.
 func (v *visit) loadFiles(ctx context.Context, d *v1alpha1.Delegation, source string) []file {
@@ -113,20 +118,19 @@ func isMarkdownResult(d *v1alpha1.Delegation, source string, f file) bool {
 	return succeeded && isAnswer && path.Ext(f.Name) == ".txt"
 }
 
-// loadContent reads a file if the page has room for it. An expired file is always read, to get the explanation.
+// loadContent reads a file if the page has room for it, and otherwise only checks that it can be downloaded.
 func (v *visit) loadContent(f *file) {
 	fits := f.Size <= maxFileBytes && v.previewBytes+f.Size <= maxPageBytes
-	if !fits && !f.expired {
+	if !fits {
+		if f.check != nil {
+			f.noteError(f.check())
+		}
 		return
 	}
 
 	content, err := f.read()
 	if err != nil {
-		f.Link = ""
-		f.Problem = err.Error()
-		if apierrors.IsForbidden(err) {
-			f.Problem = "you may not get configmaps here; ask for the view role"
-		}
+		f.noteError(err)
 		return
 	}
 
@@ -135,6 +139,29 @@ func (v *visit) loadContent(f *file) {
 	if f.Size <= maxFileBytes {
 		f.content = content
 	}
+}
+
+// noteError replaces the file's link with the cause. The error may be nil.
+func (f *file) noteError(err error) {
+	if err == nil {
+		return
+	}
+
+	f.Link = ""
+	f.Problem = describeReadError(err)
+	if unsent, ok := errors.AsType[unsentError](err); ok {
+		f.Unsent = string(unsent)
+	}
+}
+
+func describeReadError(err error) string {
+	switch {
+	case apierrors.IsForbidden(err):
+		return "you may not get configmaps here; ask for the view role"
+	case apierrors.IsNotFound(err):
+		return "its content has been deleted (" + err.Error() + ")"
+	}
+	return err.Error()
 }
 
 // listFiles returns the files of a source without their content. If some are missing, it returns the rest and an error.
@@ -146,8 +173,11 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 	stored := storedResults(d, source)
 	reader := results.NewReader(v.client, v.bucket, v.Namespace)
 
+	entries := results.List(stored)
+	fileNames := results.FileNames(entries)
+
 	var files []file
-	for _, entry := range results.List(stored) {
+	for i, entry := range entries {
 		hasMessageName := entry.Name == "message.txt" || entry.Name == "response.txt"
 		files = append(files, file{
 			Name:      entry.Name,
@@ -159,8 +189,9 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 			Internal:  compose.Part{ArtifactStatus: entry}.IsInternal(),
 			id:        entry.Name,
 			mediaType: entry.MediaType,
-			expired:   entry.Expired,
+			fileName:  fileNames[i],
 			read:      func() ([]byte, error) { return v.readResult(ctx, reader, entry) },
+			check:     func() error { return v.noteResultError(entry, reader.Check(ctx, entry)) },
 		})
 	}
 
@@ -177,10 +208,15 @@ func (v *visit) listFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 
 func (v *visit) readResult(ctx context.Context, reader *results.Reader, entry v1alpha1.ArtifactStatus) ([]byte, error) {
 	content, err := reader.Read(ctx, entry)
+	return content, v.noteResultError(entry, err)
+}
+
+// noteResultError is like noteReadError, and returns the error. The page's version already covers the entry itself.
+func (v *visit) noteResultError(entry v1alpha1.ArtifactStatus, err error) error {
 	if !entry.Expired && !entry.Truncated {
 		v.noteReadError(err)
 	}
-	return content, err
+	return err
 }
 
 func storedResults(d *v1alpha1.Delegation, source string) v1alpha1.Results {
@@ -195,32 +231,4 @@ func storedResults(d *v1alpha1.Delegation, source string) v1alpha1.Results {
 	}
 
 	return v1alpha1.Results{}
-}
-
-// sendFile serves a download. It ignores the agent's media type, so that the browser never runs HTML or SVG.
-func (v *visit) sendFile(ctx context.Context) error {
-	d, err := v.getDelegation(ctx, v.Request.PathValue("name"))
-	if err != nil {
-		return err
-	}
-
-	id := v.Request.PathValue("file")
-	files, err := v.listFiles(ctx, d, v.Request.PathValue("source"))
-	at := slices.IndexFunc(files, func(f file) bool { return f.id == id })
-	if at < 0 {
-		return cmp.Or[error](err, apierrors.NewNotFound(corev1.Resource("file"), id))
-	}
-
-	f := files[at]
-	f.content, err = f.read()
-	if err != nil {
-		return err
-	}
-
-	header := v.w.Header()
-	header.Set("Content-Type", cmp.Or(f.ImageType(), "application/octet-stream"))
-	header.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": f.Name}))
-	header.Set("Content-Security-Policy", "default-src 'none'; sandbox")
-	_, _ = v.w.Write(f.content)
-	return nil
 }

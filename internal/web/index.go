@@ -201,6 +201,13 @@ func (all *indexes) start(key indexKey) *index {
 	return x
 }
 
+func (all *indexes) isEmpty(x *index) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+
+	return len(x.sizes) == 0
+}
+
 // close stops an index. Requests that wait for it fail with the cause.
 func (all *indexes) close(x *index, cause error) {
 	all.mu.Lock()

@@ -16,7 +16,9 @@ import (
 
 func TestInputWithoutARecordedDigestIsNotRead(t *testing.T) {
 	for name, given := range map[string]func(*testing.T, *v1alpha1.Delegation){
-		"the job has no journal": func(*testing.T, *v1alpha1.Delegation) {},
+		"the job has run, but has no journal": func(_ *testing.T, d *v1alpha1.Delegation) {
+			d.Status.Phase = v1alpha1.PhaseCompleted
+		},
 		"the task belongs to an earlier Delegation": func(t *testing.T, d *v1alpha1.Delegation) {
 			recordInputDigest(t, d)
 			d.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDelivered, Reason: string(v1alpha1.ReasonUncompared)}}

@@ -6,6 +6,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/url"
 	"slices"
 	"time"
@@ -15,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -31,6 +33,8 @@ const (
 	// inboxSyncTimeout is how long a page waits for new indexes of other namespaces. Late ones appear on refresh.
 	inboxSyncTimeout = 2 * time.Second
 )
+
+var errNoNamespace = errors.New("the cluster has no such namespace")
 
 // scope lists the namespaces of a user's inbox. It is cached, because finding them takes one request per namespace.
 type scope struct {
@@ -55,6 +59,20 @@ func (v *visit) showNamespaces(ctx context.Context) error {
 	}
 
 	return v.render("namespaces", "Namespaces", slices.Compact(slices.Sorted(slices.Values(names))))
+}
+
+// checkNamespace fails if the page's namespace is known not to exist. The API server lists a mistyped namespace as
+// empty. Other errors are ignored, because many users may not read namespaces.
+func (v *visit) checkNamespace(ctx context.Context) error {
+	if v.index == nil || !v.indexes.isEmpty(v.index) {
+		return nil
+	}
+
+	err := v.client.Get(ctx, client.ObjectKey{Name: v.Namespace}, &corev1.Namespace{})
+	if apierrors.IsNotFound(err) {
+		return errNoNamespace
+	}
+	return nil
 }
 
 // listNamespaces returns the namespaces whose Delegations the user can list, configured ones first. Users who can't

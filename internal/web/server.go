@@ -213,7 +213,7 @@ type step func(*visit, context.Context) error
 
 // page returns the handler for an HTML page.
 func (s *server) page(show step) http.Handler {
-	return s.handler((*visit).preparePage, show)
+	return s.handler((*visit).checkNamespace, (*visit).preparePage, show)
 }
 
 // handler authorizes a request and runs the steps in order. The first error is shown to the user.

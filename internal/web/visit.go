@@ -54,6 +54,8 @@ type visit struct {
 	// Waiting counts the Delegations that wait for a user, in all namespaces.
 	Waiting         int
 	InboxIncomplete bool
+	// Static is true if the page gets no live updates, because a refresh would fail as the request did.
+	Static bool
 	// Problem explains why a form was refused.
 	Problem string
 }
@@ -88,6 +90,10 @@ func (v *visit) authorize(ctx context.Context) error {
 	err = v.openIndex(ctx)
 	if err == nil || apierrors.IsForbidden(err) {
 		v.User = v.lookUpUser(ctx)
+	}
+
+	if err != nil && v.Request.Method == http.MethodPost {
+		v.Problem = "Nothing was sent."
 	}
 	return err
 }

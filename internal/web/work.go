@@ -39,6 +39,7 @@ func (v *visit) showWork(context.Context) error {
 	if err != nil {
 		selector = labels.Nothing()
 		v.status = http.StatusBadRequest
+		v.Static = true
 		v.Problem = "The label filter is invalid. Use comma-separated KEY=VALUE pairs, such as batch=september."
 	}
 
@@ -66,7 +67,7 @@ func matchesSearch(d *v1alpha1.Delegation, query url.Values) bool {
 		return false
 	}
 
-	search := strings.ToLower(query.Get("q"))
+	search := strings.ToLower(strings.TrimSpace(query.Get("q")))
 	if search == "" {
 		return true // deriving every title would take most of the page's time
 	}

@@ -10,6 +10,9 @@ const isHeld = (node) => node.matches?.(heldSections);
 const isOtherQuestion = (old, fresh) =>
   old.dataset?.hold && fresh.dataset.hold && old.dataset.hold !== fresh.dataset.hold && old.querySelector('[name=digest]');
 
+// A link holds no input, so it doesn't keep an outdated row on the page. showLatest returns the focus to it.
+const isInUse = (node) => isHeld(node) || (node.contains(document.activeElement) && !document.activeElement.href);
+
 // isPartial is true if morph has left out a change because the user was working there.
 let isPartial = false;
 
@@ -35,7 +38,7 @@ function morph(old, fresh) {
   const unmatched = Map.groupBy([...old.childNodes].reverse(), key);
   const pairs = [...fresh.childNodes].map((node) => [unmatched.get(key(node))?.pop(), node]);
   for (const node of [...unmatched.values()].flat()) {
-    if (isHeld(node) || node.contains(document.activeElement)) isPartial = true;
+    if (isInUse(node)) isPartial = true;
     else node.remove();
   }
   let previous = null;
@@ -59,11 +62,12 @@ function localizeTimes(page) {
   }
 }
 
+const loginExpired = 'Your login has expired';
 let updatedAt = new Date();
 
-function showConnection(isLive) {
+function showConnection(isLive, cause = 'Offline') {
   if (isLive) updatedAt = new Date();
-  const text = isLive ? 'Live' : `Offline. Last update: ${timeFormat.format(updatedAt)}`;
+  const text = isLive ? 'Live' : `${cause}. Last update: ${timeFormat.format(updatedAt)}`;
   if (connection.textContent !== text) connection.textContent = text;
   document.body.classList.toggle('offline', !isLive);
 }
@@ -76,7 +80,12 @@ function showLatest() {
   localizeTimes(page);
   document.title = page.title;
   isPartial = false;
+  const focused = document.activeElement;
+  const rowId = focused.closest('[id]')?.id;
   for (const part of document.querySelectorAll('[data-live]')) morph(part, page.getElementById(part.id));
+  if (focused.isConnected) return;
+  const links = document.getElementById(rowId)?.querySelectorAll('a') ?? [];
+  [...links].find((link) => link.href === focused.href)?.focus({ preventScroll: true });
 }
 
 // showWaiting updates the count in the header and the title, which is all that can differ on an unchanged page.
@@ -108,6 +117,10 @@ async function refresh() {
         changed.hidden = false;
         break;
       }
+      if (response.status === 401) {
+        showConnection(false, loginExpired);
+        break;
+      }
       if (response.ok) latest = { etag: response.headers.get('ETag'), html: await response.text() };
       else if (response.status !== 304) throw new Error(response.statusText);
       if (response.ok || isPartial) showLatest();
@@ -131,11 +144,22 @@ function listen() {
   stream = new EventSource(document.body.dataset.events);
   stream.onmessage = refresh;
   stream.addEventListener('renew', listen);
-  stream.onerror = () => {
+  stream.onerror = async () => {
     stream.close();
-    showConnection(false);
     retry = setTimeout(listen, 3000);
+    const failed = stream;
+    if (!document.body.classList.contains('offline')) showConnection(false);
+    const cause = await findCause(failed.url);
+    if (stream === failed) showConnection(false, cause);
   };
+}
+
+// findCause repeats the request of a failed stream, because an EventSource doesn't reveal the response's status.
+async function findCause(url) {
+  const response = await fetch(url, { redirect: 'manual' }).catch(() => null);
+  response?.body?.cancel();
+  const needsLogin = response?.status === 401 || response?.type === 'opaqueredirect';
+  return needsLogin ? loginExpired : 'Offline';
 }
 
 document.addEventListener('visibilitychange', listen);
