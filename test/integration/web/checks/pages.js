@@ -263,7 +263,7 @@ export default {
     await page.locator('.sheet img').evaluate((image) => image.decode());
 
     const names = [];
-    for (const link of await page.locator('a[download]').evaluateAll((all) => all.map((a) => a.href))) {
+    for (const link of await page.locator('a[href*="/file/"]').evaluateAll((all) => all.map((a) => a.href))) {
       const headers = (await page.request.get(link)).headers();
       assert.equal(headers['content-type'], link.endsWith('wide.png') ? 'image/png' : 'application/octet-stream');
       assert.match(headers['content-security-policy'], /sandbox/);
@@ -371,11 +371,11 @@ export default {
     await enter('link', /^Jobs$/);
     await type('searchbox', 'Label', 'batch=september');
     await enter('button', 'Search');
-    assert.equal(await page.locator('td a').count(), 2, 'two jobs, without the reply');
+    assert.equal(await page.locator('td a:not(.filter)').count(), 2, 'two jobs, without the reply');
     await enter('link', /^Jobs$/);
     await type('searchbox', 'Title', 'september');
     await enter('button', 'Search');
-    assert.equal(await page.locator('td a').count(), 2);
+    assert.equal(await page.locator('td a:not(.filter)').count(), 2);
 
     await enter('link', /^Reconcile September 2026$/);
     await type('textbox', 'What should change?', 'Leave out bank fees');
@@ -391,10 +391,10 @@ export default {
     await see(page, 'Live');
     delegate('new');
     await measure('a change', () => page.locator('#row-new').waitFor());
-    assert.equal(await page.locator('td a').count(), 100);
+    assert.equal(await page.locator('td a:not(.filter)').count(), 100);
     await page.visit('work?page=50');
     await Promise.all([page.waitForEvent('load'), page.getByText('Next page').click()]);
-    assert.equal(await page.locator('td a').count(), 1);
+    assert.equal(await page.locator('td a:not(.filter)').count(), 1);
     await measure('a conversation', () => page.visit('conversation/run-7'));
   },
 };
