@@ -71,7 +71,7 @@ func (p *plugin) fillInForm(ctx context.Context, q *compose.Question) (answer fo
 
 	answer.Values = url.Values{}
 	for _, field := range slices.SortedStableFunc(slices.Values(q.Fields), compareNecessity) {
-		if answer.Decision == forms.Reject && !field.Required {
+		if answer.Decision == forms.Reject && !field.IsRequiredFor(forms.Reject) {
 			continue
 		}
 

@@ -241,6 +241,7 @@ func (r *Request) addADKWorkflowInput(fieldName string, call gjson.Result) {
 
 	field.Type = declared.Type
 	field.Choices = declared.Choices
+	field.schema = declared.schema
 }
 
 func encodeADKResponses(answer *Answer, request *Request, calls []gjson.Result, responders []adkResponder) error {

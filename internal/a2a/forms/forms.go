@@ -147,6 +147,8 @@ type Field struct {
 
 	// sentAsText is true if the agent takes a string, and parses the JSON in it.
 	sentAsText bool
+	// schema is empty unless the agent has described the field with a JSON Schema.
+	schema fieldSchema
 }
 
 // Call is a tool call prepared for display. Each field is a single line with invisible characters escaped.

@@ -276,7 +276,7 @@ func (r *Request) fieldValues(answer *Answer, handwritten *apiextensionsv1.JSON)
 		}
 
 		if len(values) == 0 {
-			if field.Required && !hasMember(handwritten, field.Name) {
+			if field.IsRequiredFor(answer.Decision) && !hasMember(handwritten, field.Name) {
 				return nil, missingFieldError(field.Name)
 			}
 			continue

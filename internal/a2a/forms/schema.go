@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidwall/gjson"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // Schemas are untrusted, and the manager parses them on every poll. Many short references to one long definition would
@@ -31,7 +30,7 @@ var (
 )
 
 // schemaRequest is a request for an object described by a JSON Schema. Only required properties, types and choices are
-// checked here. The agent validates the rest, and asks again if the input is invalid.
+// checked here, because the manager encodes replies too. The plugin and the web UI also check [Field.Schemas].
 type schemaRequest struct {
 	Request
 
@@ -43,7 +42,10 @@ type schemaRequest struct {
 
 // parseSchema returns a request with a field for each property, except the one that holds the decision.
 func parseSchema(schema gjson.Result) *schemaRequest {
-	required := sets.New(nonEmptyStrings(schema.Get("required"))...)
+	required := map[string]int{}
+	for i, name := range nonEmptyStrings(schema.Get("required")) {
+		required[name] = i
+	}
 	definitions := firstMember(schema, "$defs", "definitions").Map()
 
 	request := &schemaRequest{}
@@ -54,7 +56,7 @@ func parseSchema(schema gjson.Result) *schemaRequest {
 
 		field := parseField(name.Str, property, definitions)
 		field.Title = cmp.Or(property.Get("title").Str, field.Name)
-		field.Required = required.Has(field.Name)
+		field.schema.position, field.Required = required[field.Name]
 
 		if !request.Approval && field.isSingleBoolean() && approvalName.MatchString(field.Name) {
 			request.Approval = true
@@ -79,11 +81,14 @@ func parseField(name string, property gjson.Result, definitions map[string]gjson
 		Label: cmp.Or(property.Get("description").Str, property.Get("title").Str),
 	}
 
+	field.schema.declared = property.Raw
 	property = resolveProperty(property, definitions)
 	if property.Get("type").Str == "array" {
 		field.Multiple = true
+		field.schema.list = property.Raw
 		property = resolveProperty(property.Get("items"), definitions)
 	}
+	field.schema.value = property.Raw
 
 	choices := property.Get("enum")
 	if !choices.Exists() {
