@@ -40,7 +40,7 @@ const (
 	// maxFileBytes is the capacity of a ConfigMap.
 	maxFileBytes = corev1.MaxSecretSize
 	// maxInlineFileBytes is the schema's limit for a text.
-	maxInlineFileBytes = 256 << 10
+	maxInlineFileBytes = compose.MaxTextBytes
 	// maxInlineFilesBytes limits all files in a manifest, as JSON. It leaves room for the other parts.
 	maxInlineFilesBytes = message.MaxInlineBytes / 2
 	// fileKey is the only key of a file's ConfigMap. A filename may have characters that a key can't have.

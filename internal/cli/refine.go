@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
@@ -43,7 +42,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 	compose.Refine(&d.Delegation, target)
 	d.Labels = inherit.Labels(target.Labels, d.Labels)
 	if d.Name == "" {
-		d.Name, err = d.findRefinementName(ctx, target)
+		d.Name, _, err = compose.FindRefinementName(ctx, d.client, target, "")
 		if err != nil {
 			return err
 		}
@@ -61,17 +60,4 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 		d.note("%s is not done; this is sent once it is.", target.Name)
 	}
 	return d.submit(ctx)
-}
-
-// findRefinementName tries the default names in turn, because a selector can't match the prefix of a name.
-func (p *plugin) findRefinementName(ctx context.Context, target *v1alpha1.Delegation) (string, error) {
-	var taken []*v1alpha1.Delegation
-	for {
-		name := compose.RefinementName(target.Name, taken)
-		existing, err := compose.Find(ctx, p.client, target.Namespace, name)
-		if existing == nil {
-			return name, err
-		}
-		taken = append(taken, existing)
-	}
 }

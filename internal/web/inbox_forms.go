@@ -6,8 +6,8 @@ package web
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
-	"strconv"
 	"strings"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -24,14 +24,16 @@ func (v *visit) submitInbox(ctx context.Context) error {
 	name := v.Request.PathValue("name")
 	form := v.Request.PostForm
 
-	submit := v.submitReply
-	if form.Has("resourceVersion") {
-		submit = v.submitDecision
-	} else if form.Has("seen") {
-		submit = v.submitAction
+	var err error
+	switch {
+	case form.Has("resourceVersion"):
+		err = v.submitOnce(ctx, formHandler{submit: v.submitDecision, hasTakenEffect: v.hasDecided}, name, form)
+	case form.Has("seen"):
+		err = v.submitAction(ctx, name, form)
+	default:
+		err = v.submitOnce(ctx, formHandler{submit: v.submitReply, hasTakenEffect: v.hasReplied}, name, form)
 	}
-
-	if err := submit(ctx, name, form); err != nil {
+	if err != nil {
 		v.refuse(err)
 		return v.showInbox(ctx)
 	}
@@ -63,7 +65,7 @@ func (v *visit) submitReply(ctx context.Context, name string, form url.Values) e
 		return err
 	}
 
-	return createReply(ctx, v.client, q, answer)
+	return createReply(ctx, v.client, q, answer, messageIDOf(form))
 }
 
 // sendValueChoice is the choice with which the user states that their input is the value for an untyped question.
@@ -97,49 +99,29 @@ func parseAnswer(q *compose.Question, form url.Values) (forms.Answer, error) {
 	return answer, nil
 }
 
-// fieldValues returns the submitted values by field name. The HTML form identifies fields and choices by position,
-// because their names are sanitized for display.
-func fieldValues(q *compose.Question, form url.Values) map[string][]string {
-	values := map[string][]string{}
-	for i, field := range q.Fields {
-		for _, input := range form["field"+strconv.Itoa(i)] {
-			values[field.Name] = append(values[field.Name], parseField(field, input)...)
-		}
-	}
-	return values
-}
-
-func parseField(field forms.Field, input string) []string {
-	at, err := strconv.Atoi(input)
-	isChoice := err == nil && at >= 0 && at < len(field.Choices)
-	if isChoice {
-		return []string{field.Choices[at]}
-	}
-
-	if field.Multiple {
-		return strings.Split(input, "\r\n")
-	}
-	return []string{input}
-}
-
 func formText(form url.Values) string {
-	return strings.TrimSpace(strings.ReplaceAll(form.Get("text"), "\r\n", "\n"))
+	return strings.TrimSpace(withUnixLineEnds(form.Get("text")))
 }
 
 // dryRunReply checks whether RBAC and the admission policies allow the user to reply.
 func (v *visit) dryRunReply(ctx context.Context, q compose.Question) error {
 	q.Request = forms.Request{}
-	return createReply(ctx, client.NewDryRunClient(v.client), &q, forms.Answer{Text: "dry run"})
+	return createReply(ctx, client.NewDryRunClient(v.client), &q, forms.Answer{Text: "dry run"}, "")
 }
 
-func createReply(ctx context.Context, c client.Client, q *compose.Question, answer forms.Answer) error {
+// createReply generates the messageID if it is empty.
+func createReply(
+	ctx context.Context, c client.Client, q *compose.Question, answer forms.Answer, messageID string,
+) error {
 	author, err := compose.CurrentUser(ctx, c)
 	if err != nil {
 		return err
 	}
 	answer.Author = author
 
-	d, err := q.Build(answer, v1alpha1.Delegation{})
+	var draft v1alpha1.Delegation
+	draft.Spec.MessageID = messageID
+	d, err := q.Build(answer, draft)
 	if err != nil {
 		return err
 	}
@@ -166,15 +148,24 @@ func (v *visit) submitDecision(ctx context.Context, name string, form url.Values
 		return errors.New("the Delegation has changed since you opened it; read it again")
 	}
 
-	decision := compose.Decision{Action: decisionActions[form.Get("action")], Note: strings.TrimSpace(form.Get("note"))}
-	if decision.Action == v1alpha1.ResolutionAdopt {
-		decision.TaskID = strings.TrimSpace(form.Get("task"))
-		if decision.TaskID == "" {
-			return errors.New("the task id is missing; ask the agent's owner for it")
-		}
+	decision := parseDecision(form)
+	if decision.Action == v1alpha1.ResolutionAdopt && decision.TaskID == "" {
+		return errors.New("the task id is missing; ask the agent's owner for it")
+	}
+	if decision.Action == v1alpha1.ResolutionResend && d.Spec.Cancel {
+		return fmt.Errorf("%s was canceled, so its message isn't sent again", d.Name)
 	}
 
 	return resolve(ctx, v.client, d, decision)
+}
+
+// parseDecision returns a form's decision, without its author.
+func parseDecision(form url.Values) compose.Decision {
+	decision := compose.Decision{Action: decisionActions[form.Get("action")], Note: strings.TrimSpace(form.Get("note"))}
+	if decision.Action == v1alpha1.ResolutionAdopt {
+		decision.TaskID = strings.TrimSpace(form.Get("task"))
+	}
+	return decision
 }
 
 // dryRunDecision checks whether RBAC and the admission policies allow the user to decide.

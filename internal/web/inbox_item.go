@@ -33,6 +33,8 @@ type item struct {
 	AwaitsVerification bool
 	Offer              offer
 	correction
+	// Decision is set if NeedsDecision is true.
+	Decision decisionForm
 	// Refusal explains why this user can't reply or decide.
 	Refusal string
 
@@ -41,10 +43,11 @@ type item struct {
 	QuestionText template.HTML
 	Evidence     []evidence
 	Files        []file
+	Controls     []control
 
 	// Reply is the latest reply that the agent has received or may still receive.
 	Reply *v1alpha1.Delegation
-	// FailedReply is a later reply that never reached the agent.
+	// FailedReply is a later reply that has ended without being accepted.
 	FailedReply *v1alpha1.Delegation
 }
 
@@ -72,6 +75,7 @@ func (v *visit) readItem(ctx context.Context, name string) (*item, error) {
 	switch {
 	case it.NeedsDecision:
 		it.Refusal = describeRefusal(v.dryRunDecision(ctx, d))
+		it.Decision = v.readDecisionForm(ctx, d)
 	case it.AwaitsVerification:
 		it.Offer = v.offerActions(ctx, d, "inbox")
 	case it.NeedsCorrection:
@@ -132,6 +136,9 @@ func waitsForContext(d *v1alpha1.Delegation) bool {
 func (v *visit) loadQuestion(ctx context.Context, it *item) {
 	q := it.Question
 	it.Refusal = cmp.Or(describeRefusal(v.dryRunReply(ctx, *q)), v.formSizeRefusal(q))
+	if it.Refusal == "" {
+		it.Controls = listControls(q, v.Request.PostForm)
+	}
 
 	marked, rows := findEvidence(q.Text, it.Sent)
 	it.Evidence = rows
@@ -206,6 +213,16 @@ func (it *item) Expiry() *metav1.Time {
 // HasNextStep reports whether the job has ended, and its timeline offers an action.
 func (it *item) HasNextStep() bool {
 	return record.IsFinished(it.Delegation) && len(availableActions(it.Delegation)) > 0
+}
+
+// ReplyNeedsDecision reports whether the job waits for a decision about its reply, whose outcome is unknown.
+func (it *item) ReplyNeedsDecision() bool {
+	return it.Reply != nil && state.NeedsDecision(it.Reply)
+}
+
+// FailedReplyFate tells whether the agent has FailedReply, which must not be nil.
+func (it *item) FailedReplyFate() string {
+	return state.FailedReplyFate(it.FailedReply)
 }
 
 // PreviousReply returns the job's record of the last reply that has taken effect, or nil.

@@ -21,9 +21,9 @@ import (
 // CanCancel reports whether spec.cancel has an effect. It stops an unfinished Delegation, and a failed job's retries.
 func CanCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() || record.CanRetry(d) }
 
-// CanResend reports whether the operator would apply the resolution Resend.
+// CanResend reports whether the operator would send the message again after the resolution Resend.
 func CanResend(d *v1alpha1.Delegation) bool {
-	return Decision{Action: v1alpha1.ResolutionResend}.Check(d) == nil
+	return !d.Spec.Cancel && Decision{Action: v1alpha1.ResolutionResend}.Check(d) == nil
 }
 
 // Cancel sets spec.cancel, and returns the patch. The patch has the UID and no resourceVersion: a task's progress must
@@ -62,6 +62,22 @@ func (dec Decision) Check(d *v1alpha1.Delegation) error {
 	return nil
 }
 
+// IsInSpec reports whether spec.resolution is this decision about the attempt.
+func (dec Decision) IsInSpec(d *v1alpha1.Delegation, attempt int32) bool {
+	have := d.Spec.Resolution
+	if have == nil {
+		return false
+	}
+
+	return *have == v1alpha1.Resolution{
+		Action:  dec.Action,
+		TaskID:  cmp.Or(dec.TaskID, have.TaskID),
+		Attempt: attempt,
+		Note:    dec.Note,
+		Author:  dec.Author,
+	}
+}
+
 // Apply checks the decision and sets spec.resolution. It returns a patch that fails if d has changed, so that the
 // decisions of two users are never merged.
 func (dec Decision) Apply(d *v1alpha1.Delegation) (client.Patch, error) {
@@ -86,8 +102,11 @@ var (
 
 // FailureID returns a string that changes if the job is retried, or if another job takes its name.
 func FailureID(d *v1alpha1.Delegation) string {
-	next := record.Read(d).NextRetryRequest()
-	return fmt.Sprintf("%s/%d/%s", d.UID, next.Number, next.MessageID)
+	return retriedFailure(d, record.Read(d).NextRetryRequest())
+}
+
+func retriedFailure(d *v1alpha1.Delegation, request v1alpha1.RetryRequest) string {
+	return fmt.Sprintf("%s/%d/%s", d.UID, request.Number, request.MessageID)
 }
 
 // Retry is a user's request to run a failed job again.
@@ -99,6 +118,12 @@ type Retry struct {
 	Author string
 	// Prompt is for the commands that errors suggest.
 	Prompt state.Prompt
+}
+
+// IsInSpec reports whether spec.retryRequest is the author's request for this failure.
+func (r Retry) IsInSpec(d *v1alpha1.Delegation) bool {
+	have := d.Spec.RetryRequest
+	return have != nil && have.Author == r.Author && retriedFailure(d, *have) == r.Failure
 }
 
 // Request sets spec.retryRequest, and calls write with the job and the patch. If another user's request comes first,

@@ -179,6 +179,7 @@ func (q *Question) readRequest(stored *v1alpha1.Question) {
 	}
 
 	q.Request = forms.ReadQuestion(stored, q.Delegation.Status.State, content)
+	q.Fields = q.FieldsInAgentOrder()
 }
 
 // findReply sets Reply, or else freeName. All clients try the same names in the same order, so the API server accepts
@@ -202,13 +203,34 @@ func (q *Question) findReply(ctx context.Context, c client.Reader) error {
 	}
 }
 
-// replyName returns NAME-reply-N if n is 1, then NAME-reply-N-2 and so on. It shortens a long name.
-func replyName(name string, number int32, n int) string {
-	if len(name) > 220 {
-		sum := sha256.Sum256([]byte(name))
-		name = fmt.Sprintf("%s-%x", strings.TrimRight(name[:200], ".-"), sum[:6])
+// HasReply reports whether a job's question with the digest has a reply with the messageID, whatever became of it.
+func HasReply(ctx context.Context, c client.Reader, job *v1alpha1.Delegation, digest, messageID string) bool {
+	question := state.FindQuestion(job, digest)
+	if question == nil {
+		return false
 	}
 
+	for n := 1; ; n++ {
+		d, _ := Find(ctx, c, job.Namespace, replyName(job.Name, question.Number, n)) // nil after an error
+		if d == nil || d.Spec.MessageID == messageID {
+			return d != nil
+		}
+	}
+}
+
+// shortenName leaves room for a suffix.
+func shortenName(name string) string {
+	if len(name) <= 220 {
+		return name
+	}
+
+	sum := sha256.Sum256([]byte(name))
+	return fmt.Sprintf("%s-%x", strings.TrimRight(name[:200], ".-"), sum[:6])
+}
+
+// replyName returns NAME-reply-N if n is 1, then NAME-reply-N-2 and so on. It shortens a long name.
+func replyName(name string, number int32, n int) string {
+	name = shortenName(name)
 	if n == 1 {
 		return fmt.Sprintf("%s-reply-%d", name, number)
 	}

@@ -50,14 +50,18 @@ func TestRetryFormRetriesOnlyTheFailureThatItShowed(t *testing.T) {
 	s.AwaitPhase("mine", v1alpha1.PhaseFailed)
 	page := s.linkOf("anna")("conversation/mine")
 	form := readActionForm(t, page, "retry")
+	s.grant("edda", editor, viewer)
+	eddasPage := s.linkOf("edda")("conversation/mine")
 
 	request(t, page, form)
-	expectResponse(t, request(t, page, form), http.StatusConflict, "was retried or replaced meanwhile")
+	expectResponse(t, request(t, page, form), http.StatusOK)
+	expectResponse(t, request(t, eddasPage, form), http.StatusConflict, "was retried or replaced meanwhile")
 
 	s.Await("mine", "to fail again", func(d *v1alpha1.Delegation) bool {
 		return d.Status.Delivery.Retry == 1 && d.Status.Phase == v1alpha1.PhaseFailed
 	})
-	expectResponse(t, request(t, page, form), http.StatusConflict, "was retried or replaced meanwhile")
+	expectResponse(t, request(t, page, form), http.StatusOK)
+	expectResponse(t, request(t, eddasPage, form), http.StatusConflict, "was retried or replaced meanwhile")
 
 	assert.Equal(t, "number of the retry", s.Get("mine").Spec.RetryRequest.Number, 1)
 }
