@@ -10,7 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
@@ -29,8 +28,8 @@ type conversation struct {
 	Omitted int
 	// Revisable is the name of the last completed job.
 	Revisable string
-	// RevisionName is an unused name for a revision of that job.
-	RevisionName string
+	// RevisionForbidden is true if the user may not ask for a revision of that job.
+	RevisionForbidden bool
 }
 
 func (v *visit) showConversation(ctx context.Context) error {
@@ -64,7 +63,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 		Omitted:   omitted,
 		Revisable: lastCompletedJob(members),
 	}
-	page.RevisionName = v.revisionName(page.Revisable, relatives)
+	page.RevisionForbidden = v.isRevisionForbidden(ctx, state.MapByName(members)[page.Revisable])
 
 	// Load the latest results first, in case the page runs out of room.
 	for i, t := range slices.Backward(page.Turns) {
@@ -88,7 +87,6 @@ func (v *visit) conversationVersion(name string) pageVersion {
 		name,
 		v.queuePosition(named),
 		jobDurationAt(jobOf(named, members), coarseNow()),
-		v.revisionName(lastCompletedJob(members), relatives),
 	}
 	version.addDelegations(members...)
 	return version
@@ -100,19 +98,6 @@ func (v *visit) queuePosition(d *v1alpha1.Delegation) string {
 		return ""
 	}
 	return describeQueue(d, v.index.jobsAhead())
-}
-
-// revisionName returns a name for a revision that neither a relative nor any other job has.
-func (v *visit) revisionName(target string, relatives []*v1alpha1.Delegation) string {
-	taken := slices.Clone(relatives)
-	for {
-		name := compose.RefinementName(target, taken)
-		other := v.index.find(name)
-		if other == nil {
-			return name
-		}
-		taken = append(taken, other)
-	}
 }
 
 // listConversation returns the jobs of a conversation, oldest first, each followed by its replies.
@@ -207,8 +192,7 @@ func (v *visit) submitConversation(ctx context.Context) error {
 	if form.Has("action") {
 		err = v.submitAction(ctx, name, form)
 	} else {
-		name = form.Get("name")
-		err = v.createRevision(ctx, form)
+		name, err = v.createRevision(ctx, form)
 	}
 	if err != nil {
 		v.refuse(err)

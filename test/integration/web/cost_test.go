@@ -96,11 +96,6 @@ func TestPageIsSentAgainIfSomethingOnItHasChanged(t *testing.T) {
 			change: func(s scene) { s.Create(s.Refinement("shorter", "report", "Leave out fees").Build()) },
 			want:   "Leave out fees",
 		},
-		"another job takes the name of the next revision": {
-			page:   "conversation/report",
-			change: func(s scene) { s.Create(s.Delegation("report-refine-1").Build()) },
-			want:   "report-refine-2",
-		},
 		"the item of the inbox changes": {
 			page: "inbox/report",
 			change: func(s scene) {
