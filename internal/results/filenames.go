@@ -81,7 +81,7 @@ func splitFileName(name string) (stem, ext string) {
 	return cmp.Or(stem, defaultName), ext
 }
 
-// keepVisible drops the characters that could disguise a name, such as U+202E, and replaces those that Windows reserves.
+// keepVisible drops characters that could disguise a name, such as U+202E, and replaces reservedChars.
 func keepVisible(name string) string {
 	var out strings.Builder
 	var previous rune

@@ -16,6 +16,9 @@ const (
 // maxElementsPerPage bounds a page's memory use. One byte of Markdown can become a node of several hundred bytes.
 const maxElementsPerPage = 50_000
 
+// elementsPerURL accounts for a link being parsed, checked and sanitized.
+const elementsPerURL = 10
+
 // maxScannedBytesPerPage bounds the parser's time. For each unclosed delimiter, it may scan the rest of the line.
 const maxScannedBytesPerPage = 200 << 20
 
@@ -60,7 +63,7 @@ func estimateElements(text string) int {
 		elements += 1 + estimateNesting(line) + countDelimiters(line)
 	}
 	for _, scheme := range addressSchemes {
-		elements += strings.Count(text, scheme)
+		elements += elementsPerURL * strings.Count(text, scheme)
 	}
 
 	return elements

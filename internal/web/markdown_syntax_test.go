@@ -82,10 +82,16 @@ func TestMarkdownThatWouldBeScannedRepeatedlyIsNotParsed(t *testing.T) {
 	}
 }
 
+func TestMarkdownWithTooManyLinksIsNotParsed(t *testing.T) {
+	if html := renderMarkdown(strings.Repeat("http://a ", 10_000)); html != "" {
+		t.Errorf("got %d bytes of HTML, want none", len(html))
+	}
+}
+
 // The time per byte should be the same at each size.
 func BenchmarkMarkdownLine(b *testing.B) {
 	for _, unit := range []string{"a ", "(a", "!", "]", "&a", `\\`, "a@b.c ", "http://a.test/abcdefghijklmnop "} {
-		for name, size := range map[string]int{"64KiB": 64 << 10, "1MiB": 1 << 20} {
+		for name, size := range map[string]int{"8KiB": 8 << 10, "128KiB": 128 << 10} {
 			source := "a" + strings.Repeat(unit, size/len(unit))
 			b.Run(unit+name, func(b *testing.B) {
 				b.SetBytes(int64(size))
