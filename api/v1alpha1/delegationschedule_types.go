@@ -235,6 +235,10 @@ type ScheduleInternal struct {
 	// lastRunDeclined is true if the run that lastRunPhase describes has ended with the reason ApprovalRejected.
 	// +optional
 	LastRunDeclined bool `json:"lastRunDeclined,omitempty"`
+	// heldUpBy is the name of an unfinished run that has kept a due run from starting.
+	// +optional
+	// +kubebuilder:validation:MaxLength=253
+	HeldUpBy string `json:"heldUpBy,omitempty"`
 }
 
 // ActiveRun names a run that is not finished.

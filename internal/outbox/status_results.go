@@ -38,7 +38,7 @@ func ReportStoredResults(delegation *v1alpha1.Delegation, update Update) {
 	case lacksResults(&delegation.Spec, status):
 		restateSuccess(writer, v1alpha1.ReasonResultMissing, "result incomplete: "+status.OmittedArtifacts.Message)
 		setSummary(status, "result incomplete")
-	case status.Result.HasOtherTexts:
+	case status.Result.HasOtherTexts && !isMarkedDone(status):
 		restateSuccess(writer, v1alpha1.ReasonCompleted,
 			"the task has completed with several texts. status.result has the last one, and status.artifacts lists all")
 	}
@@ -46,9 +46,12 @@ func ReportStoredResults(delegation *v1alpha1.Delegation, update Update) {
 
 // lacksResults reports whether some results aren't stored, although the job stores them and no user has done without.
 func lacksResults(spec *v1alpha1.DelegationSpec, status *v1alpha1.DelegationStatus) bool {
+	return status.OmittedArtifacts != nil && !isMarkedDone(status) && spec.Output.Store != v1alpha1.OutputNone
+}
+
+func isMarkedDone(status *v1alpha1.DelegationStatus) bool {
 	resolution := status.Delivery.Resolution
-	markedDone := resolution != nil && resolution.Action == v1alpha1.ResolutionDone
-	return status.OmittedArtifacts != nil && !markedDone && spec.Output.Store != v1alpha1.OutputNone
+	return resolution != nil && resolution.Action == v1alpha1.ResolutionDone
 }
 
 // needsWholeResults reports whether the draft completes a job for the first time. A job keeps a success that it has

@@ -34,3 +34,14 @@ func IsScheduledRun(d *v1alpha1.Delegation) bool {
 	_, scheduled := ParseRunName(schedule, d.Name)
 	return scheduled
 }
+
+// HoldsUpRun reports whether an unfinished run with this reason is held up by more than a routine wait.
+func HoldsUpRun(reason v1alpha1.Reason) bool {
+	switch reason {
+	case "", v1alpha1.ReasonWorking, v1alpha1.ReasonAwaitingResponse, v1alpha1.ReasonQueued, v1alpha1.ReasonCanceling,
+		v1alpha1.ReasonWaitingForDelegation, v1alpha1.ReasonWaitingForContext:
+		return false
+	default:
+		return true
+	}
+}

@@ -37,6 +37,8 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 	}
 
 	for _, run := range p.blockingRuns(cron) {
+		p.Status.Internal.HeldUpBy = cmp.Or(p.Status.Internal.HeldUpBy, run.Name)
+
 		idleLimit := p.nextDueAfter(cron, run).Add(maxIdleBlock)
 		if p.isStuck(run, idleLimit) {
 			p.setConditions(v1alpha1.ReasonRunBlocked, "%s: a due run can't start until %s ends", causeOf(run), run.Name)

@@ -40,7 +40,7 @@ func (p *planner) setScheduledConditions(message string) {
 // runWarning returns what holds up the last run, or how it has failed. It returns "" if all is well.
 func (p *planner) runWarning() string {
 	last := p.lastRun()
-	if slices.Contains(p.active, last) && hasProblem(last) {
+	if slices.Contains(p.active, last) && record.HoldsUpRun(last.Record.Status.Reason()) {
 		return fmt.Sprintf("%s (run %s)", causeOf(last), last.Name)
 	}
 
@@ -53,17 +53,6 @@ func (p *planner) runWarning() string {
 		return "last run " + strings.ToLower(string(p.Status.LastRunPhase))
 	default:
 		return ""
-	}
-}
-
-// hasProblem reports whether an unfinished run is held up by more than a routine wait.
-func hasProblem(run *record.Summary) bool {
-	switch run.Record.Status.Reason() {
-	case "", v1alpha1.ReasonWorking, v1alpha1.ReasonAwaitingResponse, v1alpha1.ReasonQueued, v1alpha1.ReasonCanceling,
-		v1alpha1.ReasonWaitingForDelegation, v1alpha1.ReasonWaitingForContext:
-		return false
-	default:
-		return true
 	}
 }
 

@@ -80,6 +80,7 @@ func summarizeStatus(s *v1alpha1.DelegationStatus) {
 	for i := range s.RetryHistory {
 		s.RetryHistory[i].Message = ""
 		s.RetryHistory[i].Tools = nil
+		s.RetryHistory[i].Questions = nil
 	}
 }
 

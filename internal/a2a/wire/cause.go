@@ -35,6 +35,7 @@ var connectionCauses = map[Code]string{
 	CodeLoginRedirect:      "login redirect",
 	CodeIntercepted:        "request intercepted",
 	CodeAgentRestarting:    "agent restarting",
+	CodeTooManyRequests:    "rate limited",
 }
 
 // specificCauses replace those of connectionCauses if the error text contains them.
