@@ -6,6 +6,7 @@ package web
 import (
 	"context"
 	"slices"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -19,6 +20,11 @@ type conversation struct {
 	First *v1alpha1.Delegation
 	// Job is the job in the URL. If the URL names a reply, it is the job that was replied to.
 	Job *v1alpha1.Delegation
+	// Timing follows the job's phase.
+	Timing string
+	// Latest is the newest revision, or nil if that is Job or there is none.
+	Latest *v1alpha1.Delegation
+	Gaps   []gap
 	// Queue describes the job's position in the queue.
 	Queue string
 	// Offer applies to the Delegation in the URL.
@@ -54,12 +60,16 @@ func (v *visit) showConversation(ctx context.Context) error {
 		return err
 	}
 
+	job := jobOf(named, members)
 	page := conversation{
 		First:     summaries[0],
-		Job:       jobOf(named, members),
+		Job:       job,
+		Timing:    screen.Timing(job, time.Now()),
+		Latest:    laterRevision(job, summaries),
+		Gaps:      v.index.gapsAfter(summaries),
 		Queue:     v.queuePosition(named),
 		Offer:     v.offerActions(ctx, named, "conversation"),
-		Turns:     timeline(members, state.MapByName(listWaiting(relatives))),
+		Turns:     timeline(members, relatives),
 		Omitted:   omitted,
 		Revisable: lastCompletedJob(members),
 	}
@@ -86,7 +96,8 @@ func (v *visit) conversationVersion(name string) pageVersion {
 	version := pageVersion{
 		name,
 		v.queuePosition(named),
-		jobDurationAt(jobOf(named, members), coarseNow()),
+		v.index.gapsAfter(members),
+		screen.Timing(jobOf(named, members), coarseNow()),
 	}
 	version.addDelegations(members...)
 	return version
@@ -172,6 +183,19 @@ func jobOf(d *v1alpha1.Delegation, members []*v1alpha1.Delegation) *v1alpha1.Del
 		return d
 	}
 	return job
+}
+
+// laterRevision returns the last job of a conversation, or nil if that is the given job.
+func laterRevision(job *v1alpha1.Delegation, members []*v1alpha1.Delegation) *v1alpha1.Delegation {
+	for _, d := range slices.Backward(members) {
+		if d.Name == job.Name {
+			return nil
+		}
+		if len(d.Spec.Refines) > 0 {
+			return d
+		}
+	}
+	return nil
 }
 
 func lastCompletedJob(members []*v1alpha1.Delegation) string {

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
@@ -21,7 +22,8 @@ import (
 const (
 	beforeQuestions = 0
 	afterQuestions  = 1 << 30
-	afterOutcome    = afterQuestions + 1
+	atOutcome       = afterQuestions + 1
+	afterOutcome    = afterQuestions + 2
 )
 
 // turn is a timeline entry: a message, a question, a delivery event, or the state of a task.
@@ -34,7 +36,10 @@ type turn struct {
 	// Preview is displayed if no file contains the agent's text.
 	Preview string
 	Files   []file
-	Waiting bool
+	// Action is what the author of a message did.
+	Action string
+	// Need is what the user has to do. It is set only for the last turn of a Delegation that waits for them.
+	Need string
 	// Overruled is true for the failure of a task whose job was then marked as done.
 	Overruled bool
 	// Reply is the job's record of the accepted reply. It is nil if the reply has its own turn.
@@ -45,7 +50,10 @@ type turn struct {
 }
 
 // timeline returns the turns of a conversation. In members, each job must be followed by its replies.
-func timeline(members []*v1alpha1.Delegation, waitingByName map[string]*v1alpha1.Delegation) []turn {
+func timeline(members, relatives []*v1alpha1.Delegation) []turn {
+	byName := state.MapByName(relatives)
+	waitingByName := state.MapByName(listWaiting(relatives))
+
 	var all []turn
 	jobStart := 0
 
@@ -55,21 +63,36 @@ func timeline(members []*v1alpha1.Delegation, waitingByName map[string]*v1alpha1
 		}
 
 		turns := turnsOf(d)
-		turns[len(turns)-1].Waiting = waitingByName[d.Name] != nil
+		turns[0].Action = screen.DescribeCreation(d, byName)
+		if waitingByName[d.Name] != nil && !record.IsFinished(d) {
+			turns[len(turns)-1].Need = screen.DescribeNeed(d)
+		}
 
-		// After a retry, the job no longer lists the questions of its earlier task.
+		// After a retry, the numbers of the questions start again.
 		task := d.Status.Delivery.Internal.RepliesTo.TaskID
 		repliesToEarlierTask := task != "" && jobStart < len(all) && task != all[jobStart].Status.TaskID
 		if repliesToEarlierTask {
 			setOrder(turns, beforeQuestions)
 		}
 
-		all = append(all, turns...)
+		all = slices.Insert(all, positionOf(d, all), turns...)
 		slices.SortStableFunc(all[jobStart:], compareTurns)
 	}
 
 	hideRepeatedReplies(all)
 	return all
+}
+
+// positionOf returns where a Delegation's turns go: after the question from before a retry that it has replied to, or
+// else at the end.
+func positionOf(d *v1alpha1.Delegation, turns []turn) int {
+	question := slices.IndexFunc(turns, func(t turn) bool {
+		return t.Event != nil && t.Reply != nil && t.Reply.UID == d.UID
+	})
+	if question < 0 {
+		return len(turns)
+	}
+	return question + 1
 }
 
 // turnsOf returns a Delegation's message and delivery events, and the questions and outcome of its latest task.
@@ -95,7 +118,7 @@ func turnsOf(d *v1alpha1.Delegation) []turn {
 			Source:     finalResults,
 			Preview:    state.StatusMessage(d),
 			Overruled:  wasOverruledHere(d),
-			order:      afterQuestions,
+			order:      atOutcome,
 		})
 	}
 
@@ -105,33 +128,43 @@ func turnsOf(d *v1alpha1.Delegation) []turn {
 	return turns
 }
 
-// eventTurns returns the sends, retries and decisions. Other events have content, and turnsOf adds them.
+// eventTurns returns the deliveries, the users' actions, and the questions from before a retry. Other events have
+// content, and turnsOf adds them.
 func eventTurns(d *v1alpha1.Delegation) []turn {
 	var turns []turn
-	events := screen.Timeline(d)
-	for i, event := range events {
-		t := turn{Delegation: d, Time: metav1.NewTime(event.Time), Event: &event}
+	order := int32(beforeQuestions)
+
+	for _, event := range screen.Timeline(d) {
+		t := turn{Delegation: d, Time: metav1.NewTime(event.Time), Event: &event, order: order}
 
 		switch event.Label {
-		case "sent":
-			if d.Spec.Continues == nil || event.Text != "" {
-				turns = append(turns, t)
+		case screen.EventCreated, screen.EventReplied:
+			continue
+		case screen.EventEnded:
+			order = afterOutcome
+			continue
+		case screen.EventAsked:
+			if event.Earlier == nil {
+				order = afterQuestions
+				continue
 			}
-		case "retried":
-			turns = append(turns, t)
-		case "decided":
-			if questions := d.Status.Questions; len(questions) > 0 && event.Time.After(questions[0].Time.Time) {
-				t.order = afterQuestions
+			t.Reply = &event.Earlier.Reply
+		case screen.EventSent:
+			if d.Spec.Continues != nil && event.Text == "" {
+				continue
 			}
-			if i == len(events)-1 && wasOverruledHere(d) {
-				t.order = afterOutcome
-			}
-			turns = append(turns, t)
+		case screen.EventRequest:
+			t.order = afterOutcome
 		}
+
+		turns = append(turns, t)
 	}
 
 	return turns
 }
+
+// ReceiptNote is for the turn of a delivery.
+func (t turn) ReceiptNote() string { return screen.ReceiptNote(t.Delegation) }
 
 // wasOverruledHere reports whether this job, and not a deleted one, has failed and was then marked as done.
 func wasOverruledHere(d *v1alpha1.Delegation) bool {
@@ -144,8 +177,11 @@ func setOrder(turns []turn, order int32) {
 	}
 }
 
+// compareTurns relies on a stable sort: a job's events are in order already, and some have no time.
 func compareTurns(a, b turn) int {
-	if a.order == beforeQuestions && b.order == beforeQuestions {
+	areEarly := a.order == beforeQuestions && b.order == beforeQuestions
+	haveTimes := !a.Time.IsZero() && !b.Time.IsZero()
+	if areEarly && haveTimes {
 		return a.Time.Compare(b.Time.Time)
 	}
 	return cmp.Compare(a.order, b.order)

@@ -5,7 +5,6 @@ package web
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 	"time"
 
@@ -13,17 +12,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-// The widths of texts in lists, in columns.
-const (
-	titleWidth   = 100
-	previewWidth = 200
-)
+// titleWidth is the width of a job's title, in columns.
+const titleWidth = 100
 
 // jobTitle returns the beginning of a reply's decision or of the message's first text. It falls back to the name.
 func jobTitle(d *v1alpha1.Delegation) string {
@@ -40,21 +35,8 @@ func firstText(parts []v1alpha1.Part) string {
 	return ""
 }
 
-// jobAuthor returns the user or the schedule that created a job, or "" if neither is recorded.
-func jobAuthor(d *v1alpha1.Delegation) string {
-	schedule := d.Labels[v1alpha1.ScheduleLabel]
-	if d.Spec.Author == "" && schedule != "" {
-		return "schedule " + schedule
-	}
-	return d.Spec.Author
-}
-
 func jobDuration(d *v1alpha1.Delegation) string {
-	return jobDurationAt(d, time.Now())
-}
-
-func jobDurationAt(d *v1alpha1.Delegation, now time.Time) string {
-	return duration.HumanDuration(state.Duration(d, now))
+	return duration.HumanDuration(state.Duration(d, time.Now()))
 }
 
 func age(t metav1.Time) string {
@@ -65,37 +47,21 @@ func ageAt(t metav1.Time, now time.Time) string {
 	return duration.ShortHumanDuration(max(0, now.Sub(t.Time)))
 }
 
-var stateNames = map[string]string{
-	"InputRequired": "Has a question",
-	"AuthRequired":  "Needs a login",
-	"Stalled":       "Needs a correction",
-}
-
-func stateName(d *v1alpha1.Delegation) string {
-	if state.HasStartedTask(d) {
-		return "Started a new task"
-	}
-	if record.IsDeclined(d) {
-		return spellReason(string(d.Status.Reason()))
-	}
-	return cmp.Or(stateNames[state.Label(d)], spellReason(state.Label(d)))
-}
-
 // stateIcon returns the name of a shape in frame.html. page.css assigns its color.
 func stateIcon(d *v1alpha1.Delegation) string {
 	if state.NeedsCorrection(d) || state.IsResultMissing(d) || state.HasStartedTask(d) {
 		return "Warning"
 	}
 
-	stage := stageOf(d, false)
-	if stage == suspended {
+	stage := state.StageOf(d, false)
+	if stage == state.StageSuspended {
 		return "Suspended"
 	}
-	if stage == declined {
+	if stage == state.StageDeclined {
 		return "Declined"
 	}
 
-	canceledByDeadline := stage == failed && d.Status.Phase == v1alpha1.PhaseCanceled
+	canceledByDeadline := stage == state.StageFailed && d.Status.Phase == v1alpha1.PhaseCanceled
 	if canceledByDeadline {
 		return "Failed"
 	}
@@ -112,70 +78,8 @@ func describeQueue(d *v1alpha1.Delegation, ahead map[string]int) string {
 	return screen.QueuePosition(count)
 }
 
-var wordStart = regexp.MustCompile(`[A-Z][a-z]+`)
-
-// spellReason turns a reason such as MessageIDInUse into "Message ID in use".
-func spellReason(reason string) string {
-	if reason == "" {
-		return ""
-	}
-	spaced := wordStart.ReplaceAllStringFunc(reason, func(word string) string { return " " + strings.ToLower(word) + " " })
-	return reason[:1] + strings.Join(strings.Fields(spaced), " ")[1:]
-}
-
-// explainPhase returns the operator's message about a Delegation, or "" if it only repeats the phase and the agent.
-func explainPhase(d *v1alpha1.Delegation) string {
-	if record.IsRetryPending(d) {
-		return "A retry is requested."
-	}
-	if mirrorsTask(d) {
-		return ""
-	}
-
-	return d.Status.Message()
-}
-
-// mirrorsTask reports whether a job has its reason only because of its task's state.
-func mirrorsTask(d *v1alpha1.Delegation) bool {
-	taskEnded := d.Status.State.Terminal() && d.Spec.Continues == nil
-
-	switch d.Status.Reason() {
-	case v1alpha1.ReasonWorking:
-		return !d.Status.State.Interrupted()
-	case v1alpha1.ReasonCompleted, v1alpha1.ReasonFailed, v1alpha1.ReasonRejected:
-		return taskEnded
-	case v1alpha1.ReasonCanceled:
-		return taskEnded && d.Spec.Cancel
-	default:
-		return false
-	}
-}
-
 func summaryLine(d *v1alpha1.Delegation) string {
-	return screen.Line(state.Summary(d), previewWidth)
-}
-
-// describeLatest returns status.summary, followed by the beginning of the result if there is one.
-func describeLatest(d *v1alpha1.Delegation) string {
-	summary := summaryLine(d)
-
-	result := cmp.Or(stripMarkup(d.Status.Result.Preview), d.Status.StateMessage)
-	completed := d.Status.Reason() == v1alpha1.ReasonCompleted && !state.IsMarkedDone(d)
-	if !completed || result == "" {
-		return summary
-	}
-
-	return strings.TrimSpace(summary + " “" + screen.Line(result, previewWidth) + "”")
-}
-
-var commonMarkup = regexp.MustCompile("(?m)^#+ |\\*\\*(\\w[^*]*)\\*\\*|`([^`]+)`")
-
-// stripMarkup prepares a result for a one-line preview. It stops at the first table or code block.
-func stripMarkup(text string) string {
-	for _, block := range []string{"\n|", "\n```"} {
-		text, _, _ = strings.Cut(text, block)
-	}
-	return commonMarkup.ReplaceAllString(text, "$1$2")
+	return screen.SummaryLine(d, time.Now())
 }
 
 // introduceReply returns the text that precedes a quoted reply.
@@ -185,3 +89,10 @@ func introduceReply(author string) string {
 	}
 	return author + " replied "
 }
+
+func describeLatest(d *v1alpha1.Delegation) string {
+	return screen.DescribeLatest(d, time.Now())
+}
+
+// LastError explains why the latest attempt or lookup has failed.
+func (it *item) LastError() string { return screen.LastError(it.Delegation) }

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/tidwall/gjson"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -37,7 +37,9 @@ func Describe(
 		}
 	}
 
-	steps := formatStep(state.OverruleStep(prompt, d, all), width) + formatStep(step, width)
+	steps := formatStep(state.OverruleStep(prompt, d, all), width) +
+		formatStep(state.CancelStep(prompt, d), width) +
+		formatStep(step, width)
 	return formatTree(Conversation(all, d.Name), width, now) + steps
 }
 
@@ -112,7 +114,7 @@ func formatHeading(n Node, now time.Time) string {
 	}
 
 	if !record.IsFinished(d) && !state.IsWaitingForStart(d) {
-		text += ", " + duration.HumanDuration(state.Duration(d, now)) + " so far"
+		text += ", " + Timing(d, now)
 	}
 
 	if n.Parent == "" {
@@ -145,7 +147,7 @@ func nodeFacts(n Node, now time.Time) []Fact {
 		facts = append(facts, Fact{"expects", fact.Name + " " + fact.Value})
 	}
 
-	if state.IsRoutineReply(d) && d.Status.Delivery.Resolution == nil {
+	if state.IsRoutineReply(d) && d.Status.Delivery.Resolution == nil && !d.Spec.Cancel {
 		add("author", d.Spec.Author)
 	} else {
 		facts = append(facts, timelineFacts(d, now)...)
@@ -174,9 +176,7 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	}
 
 	add("note", state.CompletionCaveat(d))
-	if state.ContinuesFromReceipt(d) {
-		add("note", "a deleted job sent this message. To run the work again, use a new messageId")
-	}
+	add("note", ReceiptNote(d))
 	if expiry := state.QuestionExpiry(d); state.HasOpenQuestion(d) && !expiry.IsZero() {
 		add("note", "the question expires at "+Time(expiry, now))
 	}
@@ -190,11 +190,16 @@ func nodeFacts(n Node, now time.Time) []Fact {
 	return append(facts, metadataFacts(d)...)
 }
 
-// metadataFacts returns the task's metadata as one paragraph, because most of it is a framework's ids.
+// frameworkBookkeeping matches the metadata that ADK and kagent attach to every task for their own use.
+var frameworkBookkeeping = regexp.MustCompile(`^(adk|kagent)_(app_name|author|branch|actions|[a-z_]+_id)(\.|$)`)
+
+// metadataFacts returns the task's metadata as one paragraph.
 func metadataFacts(d *v1alpha1.Delegation) []Fact {
 	var entries []string
 	for _, fact := range Metadata(d) {
-		entries = append(entries, fact.Name+": "+fact.Value)
+		if !frameworkBookkeeping.MatchString(fact.Name) {
+			entries = append(entries, fact.Name+": "+fact.Value)
+		}
 	}
 
 	if len(entries) == 0 {

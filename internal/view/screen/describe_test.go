@@ -109,7 +109,7 @@ func TestDescribeShowsTheAuthorsThatTheOperatorRecorded(t *testing.T) {
 			},
 		}
 	})
-	job.d.Spec.Resolution = &v1alpha1.Resolution{Author: "mallory"}
+	job.d.Spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionDone, Author: "mallory"}
 	job.d.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, Author: "mallory"}
 
 	retry := record.Retry{Number: 1, Started: noon, Requested: true, Request: 1, Author: "dora"}
@@ -147,6 +147,7 @@ func retriesAndResults(s *v1alpha1.DelegationStatus) {
 	s.Attempts = 4
 	s.Delivery.FirstAttemptTime = new(after(41))
 	s.RecoveredBy = v1alpha1.RecoveredByLookup
+	s.Delivery.State = v1alpha1.DeliveryAccepted
 	s.Delivery.Duplicates = []v1alpha1.DuplicateTask{{TaskID: "t-2"}}
 
 	s.CompletionTime = new(after(95))

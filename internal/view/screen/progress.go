@@ -21,7 +21,7 @@ const resultColumns = 60
 
 // Progress returns one line about a Delegation. It has no time, so that callers can skip equal lines.
 func Progress(d *v1alpha1.Delegation, namespaces bool) string {
-	text := cmp.Or(activity(d), join(": ", distinctReason(d), d.Status.Message()))
+	text := cmp.Or(activity(d), join(": ", distinctReason(d), state.Message(d)))
 	if state.IsSentAfterWait(d) {
 		text = "" // the status still describes the wait
 	}
@@ -67,7 +67,7 @@ func Summary(list []*v1alpha1.Delegation, namespaces bool) string {
 	var rows [][]string
 	for _, d := range list {
 		if state.ExitCode(d) != state.Done {
-			text := cmp.Or(activity(d), d.Status.Message(), distinctReason(d))
+			text := cmp.Or(activity(d), state.Message(d), distinctReason(d))
 			rows = append(rows, []string{"", formatName(d, namespaces), state.Label(d), text})
 		}
 	}

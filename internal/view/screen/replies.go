@@ -71,7 +71,7 @@ func Replies(replies []ListedReply, namespaces bool) string {
 		}
 
 		rows = append(rows, []string{
-			r.Time.UTC().Format(time.RFC3339), job, userName(r.Author), r.Phase,
+			r.Time.UTC().Format(time.RFC3339), job, state.UserName(r.Author), r.Phase,
 			Line(QuoteReply(r.Reply), resultColumns), cmp.Or(Line(r.Question, maxQuoted), "-"),
 		})
 	}

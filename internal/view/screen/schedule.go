@@ -35,6 +35,7 @@ func Schedule(
 		{"Cron", s.Spec.Schedule},
 		{"Time zone", zoneName(s)},
 		{"Agent", qualifiedAgentName(s.Spec.Template.Spec.AgentRef, s.Namespace)},
+		{"Health", describeHealth(s, runs)},
 		{"Status", scheduleStatus(s)},
 		{"Next run", cmp.Or(NextRun(s), "none")},
 		{"Last success", optionalTime(s.Status.LastSuccessfulTime, now)},
@@ -66,6 +67,16 @@ func NextRun(s *v1alpha1.DelegationSchedule) string {
 
 func zoneName(s *v1alpha1.DelegationSchedule) string {
 	return cmp.Or(ptr.Deref(s.Spec.TimeZone, ""), "UTC")
+}
+
+// describeHealth omits a cause that is the Ready condition's message, because scheduleStatus has that.
+func describeHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) string {
+	health := ScheduleHealth(s, runs)
+	if meta.IsStatusConditionFalse(s.Status.Conditions, v1alpha1.ConditionReady) {
+		return health.Label
+	}
+
+	return join(": ", health.Label, health.Cause)
 }
 
 func scheduleStatus(s *v1alpha1.DelegationSchedule) string {

@@ -5,9 +5,7 @@ package screen
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,14 +17,39 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
+// The labels of events.
+const (
+	EventCreated = "created"
+	// EventSent, EventTried and EventFound describe the delivery of the latest message.
+	EventSent    = "sent"
+	EventTried   = "tried"
+	EventFound   = "found"
+	EventAsked   = "asked"
+	EventReplied = "replied"
+	EventRetried = "retried"
+	// EventDecided is a user's resolution or retry that has taken effect, and EventRequest one that hasn't.
+	EventDecided = "decided"
+	EventRequest = "request"
+	EventCancel  = "cancel"
+	EventEnded   = "ended"
+)
+
 // Event is one entry of a Delegation's timeline.
 type Event struct {
-	// Time is zero if the status doesn't record it.
+	// Time is zero if nothing records it.
 	Time time.Time
-	// Label is one word, such as "sent".
+	// Label is one word, such as EventSent.
 	Label string
 	// Text has the details in one line, and may be empty.
 	Text string
+	// Lead replaces the label of a delivery where there is room for it, as in "Sent to finance".
+	Lead string
+	// Earlier is set for a question from before a retry.
+	Earlier *v1alpha1.RepliedQuestion
+}
+
+func newEvent(at time.Time, label, text string) Event {
+	return Event{Time: at, Label: label, Text: text}
 }
 
 // Timeline returns a Delegation's events, oldest first. The questions and replies come from the job's status, because
@@ -42,35 +65,35 @@ func Timeline(d *v1alpha1.Delegation) []Event {
 
 // rawTimeline returns the events with their original line breaks and control characters.
 func rawTimeline(d *v1alpha1.Delegation) []Event {
-	status := &d.Status
-	events := []Event{{d.CreationTimestamp.Time, "created", byAuthor(d.Spec.Author)}}
+	events := []Event{newEvent(d.CreationTimestamp.Time, EventCreated, byAuthor(d.Spec.Author))}
 	events = append(events, retryEvents(d)...)
+	events = append(events, deliveryEvents(d)...)
+	for i := range d.Status.Questions {
+		events = append(events, questionEvents(&d.Status.Questions[i])...)
+	}
 
-	// status.attempts doesn't show whether this message was sent, because it also counts those of earlier tasks.
-	if first := cmp.Or(status.Delivery.FirstAttemptTime, status.StartTime); first != nil {
-		events = append(events, Event{first.Time, "sent", describeDelivery(d)})
-	}
-	for i := range status.Questions {
-		events = append(events, questionEvents(&status.Questions[i])...)
-	}
+	events = addOutcome(events, d)
+	events = addCancellation(events, d)
+	return append(events, requestEvents(d)...)
+}
+
+// addOutcome adds the resolution and the end.
+func addOutcome(events []Event, d *v1alpha1.Delegation) []Event {
+	resolution := d.Status.Delivery.Resolution
 
 	if state.HasInheritedResolution(d) {
-		events = append(events, Event{d.CreationTimestamp.Time, "decided", "the deleted job had been marked as done"})
+		events = append(events, newEvent(d.CreationTimestamp.Time, EventDecided, "the deleted job had been marked as done"))
 		return append(events, endEvents(d, describeOutcome(d))...)
 	}
 	if state.IsOverruled(d) {
 		events = append(events, endEvents(d, string(v1alpha1.PhaseFailed))...)
-		return append(events, resolutionEvent(status.Delivery.Resolution))
+		return append(events, resolutionEvent(resolution))
 	}
 
-	if resolution := status.Delivery.Resolution; resolution != nil {
-		events = insertByTime(events, resolutionEvent(resolution))
+	if resolution != nil {
+		events = insertResolution(events, d)
 	}
 	return append(events, endEvents(d, describeOutcome(d))...)
-}
-
-func resolutionEvent(resolution *v1alpha1.ResolutionStatus) Event {
-	return Event{resolution.Time.Time, "decided", describeResolution(resolution)}
 }
 
 // describeOutcome returns the phase, together with the reason if lists show that in its place.
@@ -91,7 +114,7 @@ func endEvents(d *v1alpha1.Delegation, outcome string) []Event {
 	}
 
 	elapsed := duration.HumanDuration(state.Duration(d, end.Time))
-	return []Event{{end.Time, "ended", outcome + " after " + elapsed}}
+	return []Event{newEvent(end.Time, EventEnded, outcome+" after "+elapsed)}
 }
 
 // insertByTime inserts an event before the first later one, but never before the creation.
@@ -108,8 +131,12 @@ func insertByTime(events []Event, event Event) []Event {
 func retryEvents(d *v1alpha1.Delegation) []Event {
 	var events []Event
 	for _, earlier := range d.Status.RetryHistory {
+		for i := range earlier.Questions {
+			events = append(events, earlierQuestionEvents(&earlier.Questions[i])...)
+		}
+
 		outcome := join(": ", "after "+string(earlier.Reason), earlier.Message)
-		events = append(events, Event{earlier.Time.Time, "retried", outcome})
+		events = append(events, newEvent(earlier.Time.Time, EventRetried, outcome))
 	}
 
 	retry := record.Read(d).Retry
@@ -117,7 +144,7 @@ func retryEvents(d *v1alpha1.Delegation) []Event {
 		return events
 	}
 
-	request := Event{Label: "decided", Text: userName(retry.Author) + " requested a retry"}
+	request := Event{Label: EventDecided, Text: state.UserName(retry.Author) + " requested a retry"}
 	if !retry.Requested { // the recorded time is that of a later, automatic retry
 		return append(events, request)
 	}
@@ -128,7 +155,7 @@ func retryEvents(d *v1alpha1.Delegation) []Event {
 
 // questionEvents returns a question and its reply. The text isn't cut, since the actual question often comes last.
 func questionEvents(q *v1alpha1.Question) []Event {
-	asked := Event{q.Time.Time, "asked", cmp.Or(q.Preview, "(no text)")}
+	asked := newEvent(q.Time.Time, EventAsked, cmp.Or(q.Preview, "(no text)"))
 	switch {
 	case q.HasExpired():
 		asked.Text = "(expired)"
@@ -139,26 +166,26 @@ func questionEvents(q *v1alpha1.Question) []Event {
 	if q.Reply == nil {
 		return []Event{asked}
 	}
+	return []Event{asked, replyEvent(q.Reply)}
+}
 
-	// The reply's text comes last, so that it can't imitate the author.
-	who := q.Reply.Name + " by " + userName(q.Reply.Author)
-	if q.Reply.Time == nil {
+func earlierQuestionEvents(q *v1alpha1.RepliedQuestion) []Event {
+	asked := newEvent(q.Time.Time, EventAsked, cmp.Or(q.Preview, "(its text isn't stored)"))
+	asked.Earlier = q
+
+	return []Event{asked, replyEvent(&q.Reply)}
+}
+
+func replyEvent(reply *v1alpha1.Reply) Event {
+	who := reply.Name + " by " + state.UserName(reply.Author)
+	if reply.Time == nil {
 		who += ", not confirmed by the agent"
-	} else if q.CancelsTask() {
+	} else if reply.CancelsTask {
 		who += ", which cancels the task"
 	}
 
-	return []Event{asked, {ptr.Deref(q.Reply.Time, metav1.Time{}).Time, "replied", join(": ", who, QuoteReply(q.Reply))}}
-}
-
-// describeResolution reads the status and not the spec, which may have changed since.
-func describeResolution(done *v1alpha1.ResolutionStatus) string {
-	text := fmt.Sprintf("%s chose %s", userName(done.Author), done.Action)
-	if done.Action == v1alpha1.ResolutionAdopt {
-		text += " for task " + done.TaskID
-	}
-
-	return join(": ", text, done.Note)
+	// The reply's text comes last, so that it can't imitate the author.
+	return newEvent(ptr.Deref(reply.Time, metav1.Time{}).Time, EventReplied, join(": ", who, QuoteReply(reply)))
 }
 
 func byAuthor(author string) string {
@@ -167,60 +194,4 @@ func byAuthor(author string) string {
 	}
 
 	return "by " + author
-}
-
-func userName(author string) string { return cmp.Or(author, "an unnamed user") }
-
-// recoveries explains each value of status.recoveredBy.
-var recoveries = map[v1alpha1.Recovery]string{
-	v1alpha1.RecoveredByReplay:     "deduplicated by the agent",
-	v1alpha1.RecoveredByResend:     "resent, so the work may have been done twice",
-	v1alpha1.RecoveredByLookup:     "found among the agent's tasks",
-	v1alpha1.RecoveredByResolution: "resolved by a user",
-	v1alpha1.RecoveredByReceipt:    "already sent by a deleted job",
-}
-
-// describeDelivery explains how the message reached the agent if the first attempt wasn't enough.
-func describeDelivery(d *v1alpha1.Delegation) string {
-	var facts []string
-	if d.Status.Attempts > d.Status.Delivery.Retry+1 { // attempts accumulate across retries
-		facts = append(facts, fmt.Sprintf("%d attempts", d.Status.Attempts))
-	}
-
-	if recovery, ok := recoveries[d.Status.RecoveredBy]; ok {
-		facts = append(facts, recovery)
-	}
-
-	return strings.Join(append(facts, TaskWarnings(d)...), ", ")
-}
-
-// TaskWarnings reports whether the task may belong to another message, and the state of each duplicate task.
-func TaskWarnings(d *v1alpha1.Delegation) []string {
-	var warnings []string
-	if state.HasUncomparedTask(d) {
-		warnings = append(warnings, "the task is from an earlier Delegation, and the messages can't be compared")
-	}
-
-	for _, task := range d.Status.Delivery.Duplicates {
-		warnings = append(warnings, "duplicate task "+task.TaskID+" "+describeDuplicate(task))
-	}
-
-	return warnings
-}
-
-func describeDuplicate(task v1alpha1.DuplicateTask) string {
-	switch {
-	case task.State == v1alpha1.TaskStateCompleted:
-		return "has completed, so the work may have been done twice"
-	case task.State == v1alpha1.TaskStateCanceled:
-		return "was canceled"
-	case task.State.Terminal():
-		return "has ended without a result"
-	case task.Cancellation == v1alpha1.CancellationAccepted:
-		return "is being canceled"
-	case task.Cancellation == v1alpha1.CancellationRefused:
-		return "couldn't be canceled"
-	}
-
-	return "isn't canceled yet"
 }

@@ -40,7 +40,7 @@ func NextScheduleSteps(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1
 }
 
 func runSteps(p Prompt, run *v1alpha1.Delegation, all []*v1alpha1.Delegation) []Step {
-	return []Step{OverruleStep(p, run, all), NextStep(p, run, all)}
+	return []Step{OverruleStep(p, run, all), CancelStep(p, run), NextStep(p, run, all)}
 }
 
 // runToActOn returns the oldest unfinished run that needs the user or holds up the schedule, or nil.

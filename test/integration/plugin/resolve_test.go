@@ -89,7 +89,7 @@ func TestJobMarkedAsDoneHasAnAuthorAndANoteInsteadOfResults(t *testing.T) {
 	ui.expect("inbox/x", missing)
 
 	expectOutput(t, s, "resolve x y z --abandon", exitError, "x isn't resolved: the Delegation is Completed", "y resolved", "z resolved")
-	expectOutput(t, s, "watch y", exitFailed, "Abandoned abandoned by admin")
+	expectOutput(t, s, "watch y", exitFailed, "Abandoned by admin")
 }
 
 func TestResolveFailsIfNoManagerResponds(t *testing.T) {

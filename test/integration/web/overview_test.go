@@ -136,7 +136,7 @@ func TestConversationSaysThatADeletedJobSentTheMessage(t *testing.T) {
 	s.createWithStatus(s.Delegation("mine"), v1alpha1.PhaseCompleted, v1alpha1.ReasonCompleted, `"attempts":1,"recoveredBy":"Receipt",
 		"delivery":{"firstAttemptTime":"2026-01-01T00:00:00Z"},`)
 
-	expectPageText(t, s.linkOf("ben")("conversation/mine"), "A deleted job sent the message", "use a new messageId")
+	expectPageText(t, s.linkOf("ben")("conversation/mine"), "a deleted job sent this message", "use a new messageId")
 }
 
 func TestInboxOffersAResendOnlyIfItCanWork(t *testing.T) {

@@ -1,0 +1,92 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package screen
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
+)
+
+// Health summarizes a schedule and its runs. The Ready condition alone is also true while runs fail or are delayed.
+type Health struct {
+	// Kind names the phase or state that the health resembles, such as Completed or Warning.
+	Kind string
+	// Label is a few words, such as "On schedule".
+	Label string
+	// Cause explains what keeps runs from starting or from reaching the agent. It is empty if nothing does.
+	Cause string
+}
+
+// ScheduleHealth returns the health of a schedule. runs holds its runs and their replies, newest first.
+func ScheduleHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) Health {
+	ready := meta.FindStatusCondition(s.Status.Conditions, v1alpha1.ConditionReady)
+	holdUp := describeHoldUp(s, runs)
+
+	switch {
+	case s.Spec.Suspend:
+		return Health{Kind: "Suspended", Label: "Suspended"}
+	case ready == nil || s.Status.ObservedGeneration != s.Generation:
+		return Health{Kind: "Pending", Label: "Not checked yet"}
+	case meta.IsStatusConditionFalse(s.Status.Conditions, v1alpha1.ConditionReady):
+		return Health{Kind: "Warning", Label: "Needs attention", Cause: ready.Message}
+	case holdUp != "":
+		return Health{Kind: "Warning", Label: "Runs are held up", Cause: holdUp}
+	case lastRunFailed(s, runs):
+		return Health{Kind: "Failed", Label: "Last run failed"}
+	case hasWaitingRun(runs):
+		return Health{Kind: "InputRequired", Label: "A run is waiting for you"}
+	case s.Status.NextScheduleTime == nil:
+		return Health{Kind: "Pending", Label: "No run is planned"}
+	default:
+		return Health{Kind: "Completed", Label: "On schedule"}
+	}
+}
+
+// describeHoldUp names the run that delays the next one, or else the latest run if it can't make progress.
+func describeHoldUp(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) string {
+	if name := s.Status.Internal.HeldUpBy; name != "" {
+		return join(": ", "a due run can't start until "+name+" ends", runProblem(state.MapByName(runs)[name]))
+	}
+
+	latest := slices.IndexFunc(runs, func(d *v1alpha1.Delegation) bool { return d.Spec.Continues == nil })
+	if latest < 0 || runProblem(runs[latest]) == "" {
+		return ""
+	}
+	return "run " + runs[latest].Name + " is waiting: " + runProblem(runs[latest])
+}
+
+// runProblem returns what holds up an unfinished run, apart from a question. run may be nil.
+func runProblem(run *v1alpha1.Delegation) string {
+	if run == nil || run.Status.Phase.Finished() || state.IsAsking(run) {
+		return ""
+	}
+	if !record.HoldsUpRun(run.Status.Reason()) {
+		return ""
+	}
+	return Line(state.Summary(run), maxQuoted)
+}
+
+// lastRunFailed reports whether the latest finished run failed. The status remembers a run that has been deleted.
+func lastRunFailed(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) bool {
+	at := slices.IndexFunc(runs, func(d *v1alpha1.Delegation) bool {
+		return d.Spec.Continues == nil && record.IsFinished(d)
+	})
+	if at < 0 {
+		return s.Status.LastRunPhase.Retryable() && !s.Status.Internal.LastRunDeclined
+	}
+
+	return state.StageOf(runs[at], false) == state.StageFailed || state.AwaitsVerification(runs[at])
+}
+
+func hasWaitingRun(runs []*v1alpha1.Delegation) bool {
+	answered := state.AnsweredJobs(runs)
+	return slices.ContainsFunc(runs, func(d *v1alpha1.Delegation) bool {
+		return state.StageOf(d, answered.Has(d)) == state.StageWaiting
+	})
+}
