@@ -29,6 +29,7 @@ const (
 )
 
 var delegationIndexers = cache.Indexers{
+	byContext: revisionContext,
 	byTarget: func(object any) ([]string, error) {
 		return state.Targets(object.(*v1alpha1.Delegation)), nil
 	},

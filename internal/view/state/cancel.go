@@ -11,7 +11,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// CancelRequest is what the API server has recorded about the write that set spec.cancel. That doesn't include the user.
+// CancelRequest is what the API server has recorded about the write that set spec.cancel. It has no user.
 type CancelRequest struct {
 	// Client is the field manager. It is empty if metadata.managedFields is lost.
 	Client string
