@@ -27,7 +27,7 @@ func ReadCancelRequest(d *v1alpha1.Delegation) CancelRequest {
 		if entry.FieldsV1 == nil || entry.Time == nil {
 			continue
 		}
-		if !gjson.GetBytes(entry.FieldsV1.Raw, "f:spec.f:cancel").Exists() {
+		if !gjson.GetBytes(entry.FieldsV1.GetRawBytes(), "f:spec.f:cancel").Exists() {
 			continue
 		}
 
