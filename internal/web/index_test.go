@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -24,6 +25,9 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
+
+// jobList is the address of the page that lists the jobs of the namespace books.
+var jobList = "/" + path.Join("work", "books")
 
 func TestMain(m *testing.M) {
 	// client-go spaces its error reports from the real time at which it was loaded, which is decades ahead in virtual time.
@@ -72,7 +76,7 @@ func TestEvictedNamespaceIsNotListedAgainAtOnce(t *testing.T) {
 		cluster.server.indexes.maxBytes = 2 * watchBytes
 
 		for range 10 {
-			body := cluster.get(t, "/work/books", http.StatusBadGateway)
+			body := cluster.get(t, jobList, http.StatusBadGateway)
 			if !strings.Contains(body, "128 MiB") {
 				t.Fatalf("want the limit in: %s", body)
 			}
@@ -82,7 +86,7 @@ func TestEvictedNamespaceIsNotListedAgainAtOnce(t *testing.T) {
 		cluster.server.indexes.maxBytes = sharedIndexBytes
 		time.Sleep(evictionBackoff + time.Second)
 
-		cluster.get(t, "/work/books", http.StatusOK)
+		cluster.get(t, jobList, http.StatusOK)
 	})
 }
 
@@ -90,19 +94,19 @@ func TestFailedListIsShownAndRepeatedByTheNextRequest(t *testing.T) {
 	withStub(t, 1, func(t *testing.T, cluster *stubCluster) {
 		cluster.listErr = apierrors.NewInternalError(errors.New("etcd is down"))
 
-		if body := cluster.get(t, "/work/books", http.StatusInternalServerError); !strings.Contains(body, "etcd is down") {
+		if body := cluster.get(t, jobList, http.StatusInternalServerError); !strings.Contains(body, "etcd is down") {
 			t.Errorf("want the cause in: %s", body)
 		}
 
 		synctest.Wait()
 		cluster.listErr = nil
-		cluster.get(t, "/work/books", http.StatusOK)
+		cluster.get(t, jobList, http.StatusOK)
 	})
 }
 
 func TestIndexResumesItsWatchAfterAllTokensHaveExpired(t *testing.T) {
 	withStub(t, 1, func(t *testing.T, cluster *stubCluster) {
-		cluster.get(t, "/work/books", http.StatusOK)
+		cluster.get(t, jobList, http.StatusOK)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 
@@ -112,12 +116,12 @@ func TestIndexResumesItsWatchAfterAllTokensHaveExpired(t *testing.T) {
 		synctest.Wait()
 
 		cluster.watchErr = nil
-		cluster.get(t, "/work/books", http.StatusOK)
+		cluster.get(t, jobList, http.StatusOK)
 		synctest.Wait()
 		cluster.watcher.Load().Add(completedJob("late"))
 		synctest.Wait()
 
-		if body := cluster.get(t, "/work/books", http.StatusOK); !strings.Contains(body, "row-late") {
+		if body := cluster.get(t, jobList, http.StatusOK); !strings.Contains(body, "row-late") {
 			t.Errorf("want the new job in: %s", body)
 		}
 		cluster.expectLists(t, 1)
@@ -127,14 +131,14 @@ func TestIndexResumesItsWatchAfterAllTokensHaveExpired(t *testing.T) {
 func TestUserWhoMayNotWatchStillSeesChanges(t *testing.T) {
 	withStub(t, 1, func(t *testing.T, cluster *stubCluster) {
 		cluster.watchErr = forbidden(inboxKey("books"))
-		cluster.get(t, "/work/books", http.StatusOK)
+		cluster.get(t, jobList, http.StatusOK)
 		synctest.Wait()
 
 		cluster.jobs = 2
-		cluster.get(t, "/work/books", http.StatusOK)
+		cluster.get(t, jobList, http.StatusOK)
 		time.Sleep(requestTimeout)
 
-		if body := cluster.get(t, "/work/books", http.StatusOK); !strings.Contains(body, "row-job-1") {
+		if body := cluster.get(t, jobList, http.StatusOK); !strings.Contains(body, "row-job-1") {
 			t.Errorf("want the new job in: %s", body)
 		}
 	})

@@ -94,7 +94,7 @@ var clientCases = []clientCase{
 	{ours: page("/?namespace="), kubectl: kubectl("get namespaces"), needs: webUI},
 	{ours: page("/inbox/shop"), kubectl: kubectl(getQuestions), needs: webUI},
 	{ours: page("/inbox/shop/ask-job"), kubectl: kubectl("get delegation ask-job -o yaml"), needs: webUI},
-	{ours: page("/work/shop"), kubectl: kubectl("get delegations"), needs: webUI},
+	{ours: jobList("shop"), kubectl: kubectl("get delegations"), needs: webUI},
 	{ours: page("/conversation/shop/done-job"), kubectl: kubectl("describe delegation done-job"), needs: webUI},
 	{ours: page("/file/shop/done-job/result/report.txt"), kubectl: kubectl(getArtifacts), needs: webUI},
 	{ours: page("/schedules/shop"), kubectl: kubectl("get delegationschedules"), needs: webUI},

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"path"
 	"regexp"
 	"sync"
 	"time"
@@ -44,7 +45,7 @@ func (b *clientBench) startWebUI() (stop func()) {
 	process := b.startProgram(pluginProgram, "ui --shared "+address, "Listening")
 	b.uiURL = "http://" + address
 
-	page("/work/" + b.namespace).run(b)
+	jobList(b.namespace).run(b)
 	return process.Kill
 }
 
@@ -169,4 +170,9 @@ func (t tab) open(ctx context.Context, address string) (io.ReadCloser, error) {
 		return nil, fmt.Errorf("%s responds with %s", address, response.Status)
 	}
 	return response.Body, nil
+}
+
+// jobList returns the page that lists the jobs of a namespace.
+func jobList(namespace string) action {
+	return page("/" + path.Join("work", namespace))
 }
