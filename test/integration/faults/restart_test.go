@@ -68,10 +68,10 @@ func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 		repeatedLookups += lists - listsPerJob
 	}
 
-	// While the watch lags, a finished send counts again, and a job can lose its place right after its lookup. If its
-	// wait was long enough to be reported, it then repeats the lookup instead of a ping.
-	if repeatedLookups > count/100 {
-		t.Errorf("%d jobs repeated %d lookups; want at most 1%%", count, repeatedLookups)
+	// While the watch lags, a finished send counts again, and a job can lose its place right after its lookup. That
+	// listing is then too old to show that its context is idle. This hits a few jobs, even in a short queue.
+	if limit := 3 + count/100; repeatedLookups > limit {
+		t.Errorf("%d jobs repeated %d lookups; want at most %d", count, repeatedLookups, limit)
 	}
 
 	want := map[string]int{"ListTasks": listsPerJob*count + repeatedLookups, harness.SendMessage: count}
