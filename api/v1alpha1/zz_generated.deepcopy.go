@@ -885,6 +885,13 @@ func (in *DeliveryStatus) DeepCopyInto(out *DeliveryStatus) {
 		*out = new(ResolutionStatus)
 		(*in).DeepCopyInto(*out)
 	}
+	if in.EarlierResolutions != nil {
+		in, out := &in.EarlierResolutions, &out.EarlierResolutions
+		*out = make([]ResolutionStatus, len(*in))
+		for i := range *in {
+			(*in)[i].DeepCopyInto(&(*out)[i])
+		}
+	}
 	in.Internal.DeepCopyInto(&out.Internal)
 }
 

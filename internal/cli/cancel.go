@@ -51,8 +51,13 @@ func (p *plugin) runCancel(ctx context.Context, names []string) error {
 		return nil
 	}
 
+	author, err := p.currentAuthor(ctx)
+	if err != nil {
+		return err
+	}
+
 	for _, d := range unsentFirst(list) {
-		err = errors.Join(err, p.cancelOne(ctx, d))
+		err = errors.Join(err, p.cancelOne(ctx, d, author))
 	}
 	if err != nil || !p.wait || p.isDryRun() {
 		return err
@@ -104,7 +109,7 @@ func unsentFirst(list []*v1alpha1.Delegation) []*v1alpha1.Delegation {
 	return append(unsent, sent...)
 }
 
-func (p *plugin) cancelOne(ctx context.Context, d *v1alpha1.Delegation) error {
+func (p *plugin) cancelOne(ctx context.Context, d *v1alpha1.Delegation, author string) error {
 	if !compose.CanCancel(d) {
 		p.note("%s is %s: there is nothing to cancel", d.Name, d.Status.Phase)
 		return nil
@@ -114,7 +119,15 @@ func (p *plugin) cancelOne(ctx context.Context, d *v1alpha1.Delegation) error {
 		p.note("%s is Unknown, so the operator has no task to cancel. To end it: %s (--adopt TASK | --done | --abandon)",
 			d.Name, p.prompt.Command("resolve", d))
 	}
-	return p.patch(ctx, d, compose.Cancel(d), "canceling")
+	return p.patch(ctx, d, compose.Cancel(d, author), "canceling")
+}
+
+// currentAuthor returns the user's name, or "" in a dry run that makes no write.
+func (p *plugin) currentAuthor(ctx context.Context) (string, error) {
+	if p.dryRun == "client" {
+		return "", nil
+	}
+	return compose.CurrentUser(ctx, p.client)
 }
 
 // patch writes a changed object and prints it.

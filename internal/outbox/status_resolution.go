@@ -5,6 +5,7 @@ package outbox
 
 import (
 	"cmp"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 
@@ -14,6 +15,9 @@ import (
 )
 
 // This file records in the status that the user's resolution has been carried out.
+
+// maxEarlierResolutions is the maximum length of status.delivery.earlierResolutions.
+const maxEarlierResolutions = 10
 
 // setResolution sets status.delivery.resolution, which marks the resolution as carried out.
 func (dec *decision) setResolution(draft *statusDraft, resolution *v1alpha1.Resolution) {
@@ -25,6 +29,17 @@ func (dec *decision) setResolution(draft *statusDraft, resolution *v1alpha1.Reso
 		Author:  resolution.Author,
 		Note:    resolution.Note,
 	}
+}
+
+// resolutionsBefore returns status.delivery.earlierResolutions for a new status with the given resolution.
+func (dec *decision) resolutionsBefore(latest *v1alpha1.ResolutionStatus) []v1alpha1.ResolutionStatus {
+	earlier := slices.Clone(dec.status.Delivery.EarlierResolutions)
+
+	replaced := dec.status.Delivery.Resolution
+	if replaced != nil && !isSameResolution(replaced, latest) {
+		earlier = append(earlier, *replaced)
+	}
+	return earlier[max(0, len(earlier)-maxEarlierResolutions):]
 }
 
 // planResendStatus returns the update that acknowledges a Resend. The resulting attempt gets the next number, so any

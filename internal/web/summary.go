@@ -68,6 +68,7 @@ func summarizeStatus(s *v1alpha1.DelegationStatus) {
 	s.Results = v1alpha1.Results{}
 	s.TaskMetadata = nil
 	s.Tools = nil
+	s.Delivery.EarlierResolutions = nil
 	s.Question = textutil.Abbreviate(s.Question, maxSummaryText)
 	s.StateMessage = textutil.Abbreviate(s.StateMessage, maxSummaryText)
 	s.Result.Preview = textutil.Abbreviate(s.Result.Preview, maxSummaryText)

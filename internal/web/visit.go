@@ -129,7 +129,7 @@ func (v *visit) open(ctx context.Context, k *kind) (*index, error) {
 	return v.indexes.open(ctx, v.login, indexKey{kind: k, namespace: v.Namespace})
 }
 
-// lookUpUser returns the user's name. It is only for display, so errors are ignored.
+// lookUpUser returns the user's name. Pages and cancellations can do without it, so errors are ignored.
 func (v *visit) lookUpUser(ctx context.Context) string {
 	if name, ok := v.userNames.Get(v.id); ok {
 		return name.(string)

@@ -36,7 +36,7 @@ func firstText(parts []v1alpha1.Part) string {
 }
 
 func jobDuration(d *v1alpha1.Delegation) string {
-	return duration.HumanDuration(state.Duration(d, time.Now()))
+	return screen.Elapsed(d, time.Now())
 }
 
 func age(t metav1.Time) string {

@@ -57,7 +57,8 @@ spec:
   # Every editor may stop a reply.
   - expression: >-
       !variables.isReply || variables.canApprove
-      || variables.changed.all(k, k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
+      || variables.changed.all(k, k == 'canceledBy'
+      || k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
     reason: Forbidden
     messageExpression: >-
       request.userInfo.username + ' may not answer for ' + object.spec.continues.name +

@@ -26,12 +26,16 @@ func CanResend(d *v1alpha1.Delegation) bool {
 	return !d.Spec.Cancel && Decision{Action: v1alpha1.ResolutionResend}.Check(d) == nil
 }
 
-// Cancel sets spec.cancel, and returns the patch. The patch has the UID and no resourceVersion: a task's progress must
-// not prevent its cancellation.
-func Cancel(d *v1alpha1.Delegation) client.Patch {
+// Cancel sets spec.cancel in the author's name, and returns the patch. The patch has the UID and no resourceVersion:
+// a task's progress must not prevent its cancellation.
+func Cancel(d *v1alpha1.Delegation, author string) client.Patch {
 	before := d.DeepCopy()
 	before.UID = ""
-	d.Spec.Cancel = true
+
+	if !d.Spec.Cancel {
+		d.Spec.Cancel = true
+		d.Spec.CanceledBy = author
+	}
 	return client.MergeFrom(before)
 }
 

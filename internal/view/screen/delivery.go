@@ -65,19 +65,19 @@ var recoveries = map[v1alpha1.Recovery]string{
 
 // describeRecovery puts a user's resend first, because its response can be lost and recovered too.
 func describeRecovery(d *v1alpha1.Delegation) string {
+	resend := ""
 	recovery := recoveries[d.Status.RecoveredBy]
-	resolution := currentResolution(d)
 
-	switch {
-	case resolution == nil:
-		return recovery
-	case resolution.Action == v1alpha1.ResolutionAdopt:
-		return "a user identified its task"
-	case resolution.Action == v1alpha1.ResolutionResend && d.Status.Attempts > resolution.Attempt:
-		return join(", ", "sent again at a user's request, so the work may have been done twice", recovery)
-	default:
-		return recovery
+	for _, resolution := range currentResolutions(d) {
+		switch {
+		case resolution.Action == v1alpha1.ResolutionAdopt:
+			recovery = "a user identified its task"
+		case resolution.Action == v1alpha1.ResolutionResend && d.Status.Attempts > resolution.Attempt:
+			resend = "sent again at a user's request, so the work may have been done twice"
+		}
 	}
+
+	return join(", ", resend, recovery)
 }
 
 // describeDoubt is empty if the message has arrived.

@@ -239,7 +239,12 @@ func describeArtifact(a v1alpha1.ArtifactStatus) string {
 		location = ""
 	}
 
-	return join(", ", a.Name, Size(a.Size), location)
+	name := a.Name
+	if a.Title != "" {
+		name = a.Title + " (stored as " + a.Name + ")"
+	}
+
+	return join(", ", name, Size(a.Size), location)
 }
 
 func timelineFacts(d *v1alpha1.Delegation, now time.Time) []Fact {

@@ -19,10 +19,10 @@ import (
 // Timing returns the words that follow a Delegation's label, such as "after 5s" or "5s so far". It is empty while a job
 // waits for its start.
 func Timing(d *v1alpha1.Delegation, now time.Time) string {
-	elapsed := duration.HumanDuration(state.Duration(d, now))
+	elapsed := Elapsed(d, now)
 
 	switch {
-	case state.IsMarkedDone(d): // nothing records how long the work took
+	case state.IsMarkedDone(d):
 		return "because it was marked as done"
 	case record.IsFinished(d):
 		return "after " + elapsed
@@ -31,6 +31,15 @@ func Timing(d *v1alpha1.Delegation, now time.Time) string {
 	default:
 		return elapsed + " so far"
 	}
+}
+
+// Elapsed returns [state.Duration] as text. It is empty if the Delegation was marked as done, because nothing records
+// how long that work took.
+func Elapsed(d *v1alpha1.Delegation, now time.Time) string {
+	if state.IsMarkedDone(d) {
+		return ""
+	}
+	return duration.HumanDuration(state.Duration(d, now))
 }
 
 // ListSummary returns [state.Summary], preceded by the time at which an open question expires.

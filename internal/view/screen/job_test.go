@@ -123,3 +123,26 @@ func TestResendIsReportedAlthoughALookupFindsItsTask(t *testing.T) {
 
 	assert.Contains(t, "delivery", describeDelivery(job), "the work may have been done twice")
 }
+
+func TestJobThatIsMarkedAsDoneHasNoDuration(t *testing.T) {
+	job := &delegation("x", "Pay").phase(v1alpha1.PhaseCompleted, "Completed", "").d
+	job.Status.Delivery.Resolution = &v1alpha1.ResolutionStatus{Action: v1alpha1.ResolutionDone}
+
+	assert.Equal(t, "duration", Elapsed(job, noon), "")
+}
+
+func TestDescribeShowsTheAgentsNameForAFile(t *testing.T) {
+	job := delegation("x", "Bill").phase(v1alpha1.PhaseCompleted, "ResultMissing", "")
+	job.d.Status.Artifacts = []v1alpha1.ArtifactStatus{{Name: "artifact.pdf", Title: "請求書.pdf", Truncated: true}}
+
+	assert.Contains(t, "description", describe(all(job), "x", 0), "請求書.pdf (stored as artifact.pdf)", "is missing (請求書.pdf)")
+}
+
+func TestCancelPromisesToStopOnlyATaskThatIsKnown(t *testing.T) {
+	job := &delegation("x", "Pay").phase(v1alpha1.PhaseUnknown, "OutcomeUnknown", "").d
+
+	got := ConsequenceOfCancel(job)
+
+	assert.Contains(t, "warning", got.Warning, "no task to cancel")
+	assert.Omits(t, "effect", got.Effects[0], "stop")
+}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -46,6 +45,8 @@ type Event struct {
 	Lead string
 	// Earlier is set for a question from before a retry.
 	Earlier *v1alpha1.RepliedQuestion
+	// BeginsRetry is true for a retry, and for the request for one.
+	BeginsRetry bool
 }
 
 func newEvent(at time.Time, label, text string) Event {
@@ -77,10 +78,13 @@ func rawTimeline(d *v1alpha1.Delegation) []Event {
 	return append(events, requestEvents(d)...)
 }
 
-// addOutcome adds the resolution and the end.
+// addOutcome adds the resolutions and the end.
 func addOutcome(events []Event, d *v1alpha1.Delegation) []Event {
-	resolution := d.Status.Delivery.Resolution
+	for _, earlier := range d.Status.Delivery.EarlierResolutions {
+		events = insertResolution(events, d, &earlier)
+	}
 
+	resolution := d.Status.Delivery.Resolution
 	if state.HasInheritedResolution(d) {
 		events = append(events, newEvent(d.CreationTimestamp.Time, EventDecided, "the deleted job had been marked as done"))
 		return append(events, endEvents(d, describeOutcome(d))...)
@@ -91,7 +95,7 @@ func addOutcome(events []Event, d *v1alpha1.Delegation) []Event {
 	}
 
 	if resolution != nil {
-		events = insertResolution(events, d)
+		events = insertResolution(events, d, resolution)
 	}
 	return append(events, endEvents(d, describeOutcome(d))...)
 }
@@ -113,8 +117,7 @@ func endEvents(d *v1alpha1.Delegation, outcome string) []Event {
 		return nil
 	}
 
-	elapsed := duration.HumanDuration(state.Duration(d, end.Time))
-	return []Event{newEvent(end.Time, EventEnded, outcome+" after "+elapsed)}
+	return []Event{newEvent(end.Time, EventEnded, join(" after ", outcome, Elapsed(d, end.Time)))}
 }
 
 // insertByTime inserts an event before the first later one, but never before the creation.
@@ -135,8 +138,9 @@ func retryEvents(d *v1alpha1.Delegation) []Event {
 			events = append(events, earlierQuestionEvents(&earlier.Questions[i])...)
 		}
 
-		outcome := join(": ", "after "+string(earlier.Reason), earlier.Message)
-		events = append(events, newEvent(earlier.Time.Time, EventRetried, outcome))
+		retried := newEvent(earlier.Time.Time, EventRetried, join(": ", "after "+string(earlier.Reason), earlier.Message))
+		retried.BeginsRetry = true
+		events = append(events, retried)
 	}
 
 	retry := record.Read(d).Retry
@@ -144,7 +148,7 @@ func retryEvents(d *v1alpha1.Delegation) []Event {
 		return events
 	}
 
-	request := Event{Label: EventDecided, Text: state.UserName(retry.Author) + " requested a retry"}
+	request := Event{Label: EventDecided, Text: state.UserName(retry.Author) + " requested a retry", BeginsRetry: true}
 	if !retry.Requested { // the recorded time is that of a later, automatic retry
 		return append(events, request)
 	}

@@ -28,32 +28,31 @@ func describeChoice(action v1alpha1.ResolutionAction, taskID string) string {
 }
 
 // insertResolution keeps a resolution ahead of the retry that has followed it, even within the same second.
-func insertResolution(events []Event, d *v1alpha1.Delegation) []Event {
-	event := resolutionEvent(d.Status.Delivery.Resolution)
+func insertResolution(events []Event, d *v1alpha1.Delegation, resolution *v1alpha1.ResolutionStatus) []Event {
+	event := resolutionEvent(resolution)
 
-	retry := slices.IndexFunc(events, func(e Event) bool {
-		beginsRetry := e.Label == EventDecided || e.Label == EventRetried
-		return beginsRetry && !e.Time.Before(event.Time)
-	})
-	if retry < 0 || currentResolution(d) != nil {
+	retry := slices.IndexFunc(events, func(e Event) bool { return e.BeginsRetry && !e.Time.Before(event.Time) })
+	if retry < 0 || !precedesRetry(d, resolution) {
 		return insertByTime(events, event)
 	}
 
 	return slices.Insert(events, retry, event)
 }
 
-// currentResolution returns the applied resolution, or nil if there is none or a retry has followed it.
-func currentResolution(d *v1alpha1.Delegation) *v1alpha1.ResolutionStatus {
-	resolution := d.Status.Delivery.Resolution
-	if resolution == nil {
+func precedesRetry(d *v1alpha1.Delegation, resolution *v1alpha1.ResolutionStatus) bool {
+	retry := record.Read(d).Retry
+	return retry.Number > 0 && resolution.Attempt <= retry.EarlierAttempts
+}
+
+// currentResolutions returns the applied resolutions that no retry has followed, oldest first.
+func currentResolutions(d *v1alpha1.Delegation) []v1alpha1.ResolutionStatus {
+	delivery := &d.Status.Delivery
+	if delivery.Resolution == nil {
 		return nil
 	}
 
-	retry := record.Read(d).Retry
-	if retry.Number > 0 && resolution.Attempt <= retry.EarlierAttempts {
-		return nil
-	}
-	return resolution
+	all := append(slices.Clone(delivery.EarlierResolutions), *delivery.Resolution)
+	return slices.DeleteFunc(all, func(r v1alpha1.ResolutionStatus) bool { return precedesRetry(d, &r) })
 }
 
 // requestEvents returns what the spec asks for, and the operator hasn't carried out. It names no author,
@@ -102,6 +101,9 @@ func followsFailure(d *v1alpha1.Delegation, request state.CancelRequest) bool {
 
 func describeCancellation(d *v1alpha1.Delegation, request state.CancelRequest) string {
 	text := "a cancellation was requested"
+	if d.Spec.CanceledBy != "" {
+		text += " by " + d.Spec.CanceledBy
+	}
 	if request.Client == v1alpha1.FieldManager {
 		text += " with the plugin or the web UI"
 	} else if request.Client != "" {
@@ -110,8 +112,11 @@ func describeCancellation(d *v1alpha1.Delegation, request state.CancelRequest) s
 	if !request.Time.IsZero() && !request.Exact {
 		text += ", at this time or earlier"
 	}
+	if d.Spec.CanceledBy == "" {
+		text += ". The user isn't recorded"
+	}
 
-	return join(". ", text, "The user isn't recorded", cancellationEffect(d))
+	return join(". ", text, cancellationEffect(d))
 }
 
 // cancellationEffect explains a cancellation that the phase doesn't show.

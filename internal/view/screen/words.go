@@ -111,3 +111,19 @@ func stripMarkup(text string) string {
 	}
 	return commonMarkup.ReplaceAllString(text, "$1$2")
 }
+
+// DescribeFinalReply says what has become of a question's reply that has taken effect.
+func DescribeFinalReply(job *v1alpha1.Delegation, q *v1alpha1.Question) string {
+	if q.CancelsTask() {
+		return "Nothing was sent, and the operator cancels the task"
+	}
+	return AgentName(job) + " has the reply"
+}
+
+// DescribeAgentWithoutQuestion follows the agent's name where a job has no open question. reply may be nil.
+func DescribeAgentWithoutQuestion(reply *v1alpha1.Delegation) string {
+	if reply != nil && state.NeedsDecision(reply) {
+		return "may or may not have the reply"
+	}
+	return "needs nothing from you here"
+}

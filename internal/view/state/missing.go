@@ -4,9 +4,11 @@
 package state
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // maxMissingNames limits how many incomplete results a warning names.
@@ -71,7 +73,7 @@ func truncatedNames(r v1alpha1.Results) []string {
 	var names []string
 	for _, entry := range r.Artifacts {
 		if entry.Truncated {
-			names = append(names, entry.Name)
+			names = append(names, textutil.CleanLine(cmp.Or(entry.Title, entry.Name)))
 		}
 	}
 	if len(names) == 0 {

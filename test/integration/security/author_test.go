@@ -5,6 +5,7 @@ package security
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -132,6 +133,7 @@ func authoredWrites(t *testing.T, s *harness.Space, stored annasObjects) map[str
 		"everyone creates work without an author": {write: create(s.Reconciliation("new").Build()), by: everyone},
 		"only anna creates work in her name":      {write: create(s.Reconciliation("new").With(by("anna")).Build()), by: "anna"},
 		"everyone cancels anna's work":            {write: patch(stored.job, `{"cancel":true}`), by: everyone},
+		"only ben cancels in his name":            {write: patch(stored.job, `{"cancel":true,"canceledBy":"ben"}`), by: "ben"},
 		"only anna creates a reply in her name": {
 			write: create(s.ReplyTo("reply", "stored", harness.AnyDigest, "approve").With(by("anna")).Build()),
 			by:    "anna",
@@ -186,4 +188,29 @@ func retriedByAnna(spec *v1alpha1.DelegationSpec) {
 
 func resolvedByAnna(spec *v1alpha1.DelegationSpec) {
 	spec.Resolution = &v1alpha1.Resolution{Action: v1alpha1.ResolutionAbandon, Attempt: 1, Author: "anna"}
+}
+
+func TestCancellationKeepsItsAuthor(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	s.Kubectl("create", "role", "all", "--verb=create,get,patch", "--resource=delegations")
+	s.Kubectl("create", "rolebinding", "all", "--role=all", "--group=system:authenticated")
+
+	running := s.Reconciliation("running").Build()
+	canceled := s.Reconciliation("canceled").Build()
+	canceled.Spec.Cancel = true
+	canceled.Spec.CanceledBy = "anna"
+	s.Create(running, canceled)
+
+	ben := as(t, s, "ben")
+	for patch, job := range map[string]client.Object{
+		`{"spec":{"canceledBy":"ben"}}`:               running,
+		`{"spec":{"cancel":true,"canceledBy":"ben"}}`: canceled,
+		`{"spec":{"canceledBy":null}}`:                canceled,
+	} {
+		harness.Eventually(t, harness.Patience, "the refusal of "+patch, func(context.Context) (bool, string) {
+			err := tryPatch(t, ben, job, patch)
+			return isPolicyRefusal(err) && strings.Contains(err.Error(), "only once"), verdict(err)
+		})
+	}
 }

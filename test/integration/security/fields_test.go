@@ -101,6 +101,7 @@ var delegationFields = map[string]fieldChange{
 	"continues.name":         {patch: `"continues":{"name":"other"}`},
 	"continues.digest":       {patch: `"continues":{"name":"JOB","digest":"` + harness.AnyDigest + `"}`},
 	"cancel":                 {patch: `"cancel":true`, acceptedOn: "reply job"},
+	"canceledBy":             {patch: `"cancel":true,"canceledBy":"edda"`, acceptedOn: "reply job"},
 	"notBefore":              {patch: `"notBefore":"2000-01-01T00:00:00Z"`, acceptedOn: "job"},
 	"notAfter":               {patch: `"notAfter":"2000-01-01T00:00:00Z"`, acceptedOn: "job"},
 	"resolution.action":      {patch: `"resolution":{"action":"Resend","attempt":1,"author":"edda"}`, acceptedOn: "job"},

@@ -174,6 +174,21 @@ var deliveryCases = map[string]struct {
 		wantTasks: 1,
 		want:      []string{"sent again at a user's request"},
 	},
+	"a later decision doesn't hide a resend": {
+		given: func(d *delivery) {
+			d.agent.Set(harness.Switches{DropResponses: true})
+			d.start()
+			d.AwaitPhase(d.name, v1alpha1.PhaseUnknown)
+			d.run("resolve", "--resend")
+			d.Await(d.name, "to be Unknown again", func(job *v1alpha1.Delegation) bool {
+				return job.Status.Attempts == 2 && job.Status.Reason() == v1alpha1.ReasonOutcomeUnknown
+			})
+			d.run("resolve", "--adopt", d.agent.Tasks(d.name)[1].ID)
+			d.complete()
+		},
+		wantTasks: 2,
+		want:      []string{"sent again at a user's request", "admin chose Resend", "admin chose Adopt"},
+	},
 	"Done doesn't prove that the message has arrived": {
 		given: func(d *delivery) {
 			d.becomeUnknownWithoutTask()
@@ -199,13 +214,25 @@ var deliveryCases = map[string]struct {
 		wantTasks: 1,
 		want:      []string{"admin chose Abandon", "admin requested a retry", "after Abandoned"},
 	},
+	"resolutions before and after a retry stay in order": {
+		given: func(d *delivery) {
+			d.becomeUnknownWithoutTask()
+			d.run("resolve", "--abandon")
+			d.agent.Set(harness.Switches{DropResponses: true})
+			d.retry()
+			d.AwaitPhase(d.name, v1alpha1.PhaseUnknown)
+			d.run("resolve", "--done")
+		},
+		wantTasks: 1,
+		want:      []string{"admin chose Abandon", "admin requested a retry", "admin chose Done"},
+	},
 	"a cancellation doesn't take an unknown message back": {
 		given: func(d *delivery) {
 			d.becomeUnknownWithTask()
 			d.run("cancel")
 		},
 		wantTasks: 1,
-		want:      []string{"the agent may have it", "a cancellation was requested with the plugin or the web UI. The user isn't recorded"},
+		want:      []string{"the agent may have it", "a cancellation was requested by admin with the plugin or the web UI"},
 	},
 }
 
@@ -216,7 +243,7 @@ var claims = map[string]func(tasks int) bool{
 	"the agent hasn't accepted it":  func(tasks int) bool { return tasks == 0 },
 	"the agent deduplicates":        func(tasks int) bool { return tasks == 1 },
 	"found among the agent's tasks": func(tasks int) bool { return tasks == 1 },
-	"identified its task":           func(tasks int) bool { return tasks == 1 },
+	"identified its task":           func(tasks int) bool { return tasks > 0 },
 	"already sent by a deleted job": func(tasks int) bool { return tasks == 1 },
 }
 

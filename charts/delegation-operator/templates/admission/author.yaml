@@ -83,6 +83,8 @@ spec:
       (oldObject == null && variables.spec.?author.orValue(variables.user) != variables.user ? ['spec.author'] : [])
       + ['retryRequest', 'resolution'].filter(k, k in variables.changed
       && variables.spec[?k].?author.orValue(variables.user) != variables.user).map(k, 'spec.' + k + '.author')
+      + ['canceledBy'].filter(k, k in variables.changed
+      && variables.spec[?k].orValue(variables.user) != variables.user).map(k, 'spec.' + k)
       + (variables.spec.?template.?spec.?author.orValue(variables.user) != variables.user
       && variables.changed.exists(k, k != 'suspend') ? ['spec.template.spec.author'] : [])
   # The decisions that the request makes or changes without naming an author.
@@ -96,7 +98,7 @@ spec:
     expression: >-
       oldObject == null || variables.spec.?author.orValue(variables.user) == variables.user ? [] :
       variables.changed.filter(k, has(variables.spec.continues)
-      ? !(k == 'resolution' || k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
+      ? !(k in ['resolution', 'canceledBy'] || k in ['cancel', 'suspend'] && variables.spec[?k].orValue(false) == true)
       : k in ['messageId', 'contextId']).map(k, 'spec.' + k)
   validations:
   # The CRD has these two rules too. But in free-form objects its comparison misses a key that replaces another.
@@ -137,6 +139,9 @@ spec:
     messageExpression: >-
       'only the author ' + variables.spec.?author.orValue('') + ' may change ' + variables.authorFields.join(', ')
       + ': ask that user, or cancel this Delegation and create your own'
+  - expression: "!('canceledBy' in variables.changed) || 'cancel' in variables.changed || variables.isTrusted"
+    reason: Forbidden
+    message: "spec.canceledBy can only be set together with spec.cancel, and only once: leave it as it is"
   - expression: size(variables.anonymousDecisions) == 0 || variables.isTrusted
     reason: Forbidden
     messageExpression: >-

@@ -58,7 +58,7 @@ export default {
       await press(page, 'Cancel the job');
 
       const entry = page.locator('.timeline > li', { hasText: 'a cancellation was requested' });
-      await see(entry, `with the plugin or the web UI. The user isn't recorded. ${effect}`);
+      await see(entry, `by anna with the plugin or the web UI. ${effect}`);
       assert.ok(Date.parse(await entry.locator('time').getAttribute('datetime')) >= before);
       await inspect(page, `canceled-${name}`);
     }
