@@ -1650,6 +1650,10 @@ func (in *RetryRecord) DeepCopyInto(out *RetryRecord) {
 			(*in)[i].DeepCopyInto(&(*out)[i])
 		}
 	}
+	if in.FirstAttemptTime != nil {
+		in, out := &in.FirstAttemptTime, &out.FirstAttemptTime
+		*out = (*in).DeepCopy()
+	}
 	in.Time.DeepCopyInto(&out.Time)
 }
 

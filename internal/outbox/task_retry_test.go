@@ -309,6 +309,8 @@ func TestJobThatFailsTwiceAndCompletes(t *testing.T) {
 		{MessageID: "m-71", TaskID: "t-1", Reason: "Failed", Time: *stampTime(start.Add(time.Minute))},
 		{MessageID: "m-71-retry-1", TaskID: "t-2", Reason: "Failed", Time: *stampTime(start.Add(2 * time.Minute))},
 	}
+	wantHistory[0].FirstAttemptTime = stampTime(start)
+	wantHistory[1].FirstAttemptTime = stampTime(start.Add(time.Minute))
 	if diff := cmp.Diff(wantHistory, status.RetryHistory); diff != "" {
 		t.Errorf("unexpected retry history (-want +got):\n%s", diff)
 	}

@@ -32,7 +32,7 @@ type conversation struct {
 	Turns []turn
 	// Omitted counts the messages that don't fit on the page.
 	Omitted int
-	// Revisable is the name of the last completed job.
+	// Revisable is the name of the last job that can be revised.
 	Revisable string
 	// RevisionForbidden is true if the user may not ask for a revision of that job.
 	RevisionForbidden bool
@@ -71,7 +71,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 		Offer:     v.offerActions(ctx, named, "conversation"),
 		Turns:     timeline(members, relatives),
 		Omitted:   omitted,
-		Revisable: lastCompletedJob(members),
+		Revisable: lastRevisableJob(members),
 	}
 	page.RevisionForbidden = v.isRevisionForbidden(ctx, state.MapByName(members)[page.Revisable])
 
@@ -198,9 +198,9 @@ func laterRevision(job *v1alpha1.Delegation, members []*v1alpha1.Delegation) *v1
 	return nil
 }
 
-func lastCompletedJob(members []*v1alpha1.Delegation) string {
+func lastRevisableJob(members []*v1alpha1.Delegation) string {
 	for _, d := range slices.Backward(members) {
-		if d.Spec.Continues == nil && d.Status.Phase == v1alpha1.PhaseCompleted {
+		if state.IsRevisable(d) {
 			return d.Name
 		}
 	}

@@ -70,7 +70,7 @@ func (v *visit) newestVersion(name string) string {
 		}
 
 		mayComplete := !record.IsFinished(d) && !d.Spec.Cancel && !state.IsStuck(d)
-		isVersion := mayComplete || d.Status.Phase == v1alpha1.PhaseCompleted
+		isVersion := mayComplete || state.IsRevisable(d)
 		if isVersion && d.Spec.Continues == nil {
 			return d.Name
 		}

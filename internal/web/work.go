@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 const (
@@ -28,6 +29,8 @@ type work struct {
 	Groups []group
 	Total  int
 	Ahead  map[string]int
+	// FailedElsewhere counts the failed jobs that the filter "Failed" omits, because they wait for a decision.
+	FailedElsewhere int
 	// Previous and Next are page numbers, or 0 if there is no such page.
 	Previous int
 	Next     int
@@ -49,6 +52,10 @@ func (v *visit) showWork(context.Context) error {
 	})
 
 	stage := query.Get("show")
+	if stage == page.Groups[state.StageFailed].Stage {
+		page.FailedElsewhere = countAwaitingVerification(page.Groups[state.StageWaiting].Rows)
+	}
+
 	for i, g := range page.Groups {
 		page.Total += g.Count
 		if stage != "" && stage != g.Stage {
@@ -60,6 +67,15 @@ func (v *visit) showWork(context.Context) error {
 	page.paginate(min(max(number, 1), maxPageNumber))
 
 	return v.render("work", "Jobs", page)
+}
+
+func countAwaitingVerification(jobs []*v1alpha1.Delegation) (count int) {
+	for _, d := range jobs {
+		if state.AwaitsVerification(d) {
+			count++
+		}
+	}
+	return count
 }
 
 func matchesSearch(d *v1alpha1.Delegation, query url.Values) bool {

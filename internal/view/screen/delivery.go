@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -25,18 +26,23 @@ func deliveryEvents(d *v1alpha1.Delegation) []Event {
 		return nil
 	}
 
-	event := newEvent(first.Time, EventSent, describeDelivery(d))
-	event.Lead = "Sent to " + AgentName(d)
+	event := sendEvent(d, first.Time, hasArrived(d))
+	event.Text = describeDelivery(d)
 
-	if !hasArrived(d) {
-		event.Label = EventTried
-		event.Lead = "Tried to send it to " + AgentName(d)
-	} else if status.Attempts == 0 && status.RecoveredBy == v1alpha1.RecoveredByLookup {
+	wasOnlyFound := status.Attempts == 0 && status.RecoveredBy == v1alpha1.RecoveredByLookup
+	if wasOnlyFound && hasArrived(d) {
 		event.Label = EventFound
 		event.Lead = "Not sent, because " + AgentName(d) + " already had the message"
 	}
 
 	return []Event{event}
+}
+
+func sendEvent(d *v1alpha1.Delegation, at time.Time, arrived bool) Event {
+	if !arrived {
+		return Event{Time: at, Label: EventTried, Lead: "Tried to send it to " + AgentName(d)}
+	}
+	return Event{Time: at, Label: EventSent, Lead: "Sent to " + AgentName(d)}
 }
 
 func hasArrived(d *v1alpha1.Delegation) bool {
@@ -52,7 +58,7 @@ func describeDelivery(d *v1alpha1.Delegation) string {
 		attempts = fmt.Sprintf("%d attempts", d.Status.Attempts)
 	}
 
-	return join(", ", attempts, describeRecovery(d), describeDoubt(d), strings.Join(TaskWarnings(d), ", "))
+	return join(", ", attempts, describeDoubt(d), describeRecovery(d), strings.Join(TaskWarnings(d), ", "))
 }
 
 // recoveries explains the values of status.recoveredBy that involve no user.
@@ -73,7 +79,7 @@ func describeRecovery(d *v1alpha1.Delegation) string {
 		case resolution.Action == v1alpha1.ResolutionAdopt:
 			recovery = "a user identified its task"
 		case resolution.Action == v1alpha1.ResolutionResend && d.Status.Attempts > resolution.Attempt:
-			resend = "sent again at a user's request, so the work may have been done twice"
+			resend = "later sent again at a user's request, so the work may have been done twice"
 		}
 	}
 

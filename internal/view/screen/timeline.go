@@ -19,7 +19,7 @@ import (
 // The labels of events.
 const (
 	EventCreated = "created"
-	// EventSent, EventTried and EventFound describe the delivery of the latest message.
+	// EventSent, EventTried and EventFound describe the delivery of a message.
 	EventSent    = "sent"
 	EventTried   = "tried"
 	EventFound   = "found"
@@ -45,6 +45,8 @@ type Event struct {
 	Lead string
 	// Earlier is set for a question from before a retry.
 	Earlier *v1alpha1.RepliedQuestion
+	// IsOfEarlierMessage is true for a delivery from before a retry.
+	IsOfEarlierMessage bool
 	// BeginsRetry is true for a retry, and for the request for one.
 	BeginsRetry bool
 }
@@ -130,33 +132,6 @@ func insertByTime(events []Event, event Event) []Event {
 	return slices.Insert(events, at, event)
 }
 
-// retryEvents returns the retries, and the latest request for one.
-func retryEvents(d *v1alpha1.Delegation) []Event {
-	var events []Event
-	for _, earlier := range d.Status.RetryHistory {
-		for i := range earlier.Questions {
-			events = append(events, earlierQuestionEvents(&earlier.Questions[i])...)
-		}
-
-		retried := newEvent(earlier.Time.Time, EventRetried, join(": ", "after "+string(earlier.Reason), earlier.Message))
-		retried.BeginsRetry = true
-		events = append(events, retried)
-	}
-
-	retry := record.Read(d).Retry
-	if retry.Request == 0 {
-		return events
-	}
-
-	request := Event{Label: EventDecided, Text: state.UserName(retry.Author) + " requested a retry", BeginsRetry: true}
-	if !retry.Requested { // the recorded time is that of a later, automatic retry
-		return append(events, request)
-	}
-
-	request.Time = retry.Started.Truncate(time.Second) // like the times in the status
-	return slices.Insert(events, max(0, len(events)-1), request)
-}
-
 // questionEvents returns a question and its reply. The text isn't cut, since the actual question often comes last.
 func questionEvents(q *v1alpha1.Question) []Event {
 	asked := newEvent(q.Time.Time, EventAsked, cmp.Or(q.Preview, "(no text)"))
@@ -171,13 +146,6 @@ func questionEvents(q *v1alpha1.Question) []Event {
 		return []Event{asked}
 	}
 	return []Event{asked, replyEvent(q.Reply)}
-}
-
-func earlierQuestionEvents(q *v1alpha1.RepliedQuestion) []Event {
-	asked := newEvent(q.Time.Time, EventAsked, cmp.Or(q.Preview, "(its text isn't stored)"))
-	asked.Earlier = q
-
-	return []Event{asked, replyEvent(&q.Reply)}
 }
 
 func replyEvent(reply *v1alpha1.Reply) Event {

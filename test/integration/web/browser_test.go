@@ -227,7 +227,7 @@ func TestPagesAreAccessibleAndWorkWithoutJavaScript(t *testing.T) {
 	)
 	s.AwaitPhase("export", v1alpha1.PhaseFailed)
 
-	s.browse("takeScreenshots", s.webUIOf("ben"))
+	s.browse("takeScreenshots", s.startLoginProxy("ben"))
 	s.browse("checkAccessibility", s.webUIOf("anna"))
 	s.browse("useKeyboardWithoutJavaScript", s.webUIOf("anna"))
 }

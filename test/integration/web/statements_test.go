@@ -81,6 +81,8 @@ func (d *delivery) complete() { d.AwaitPhase(d.name, v1alpha1.PhaseCompleted) }
 var deliveryCases = map[string]struct {
 	given     func(d *delivery)
 	wantTasks int
+	// wantRetries counts the tasks that a retry has replaced.
+	wantRetries int
 	// want has texts that the plugin and the web UI both show, in this order.
 	want []string
 }{
@@ -226,6 +228,22 @@ var deliveryCases = map[string]struct {
 		wantTasks: 1,
 		want:      []string{"admin chose Abandon", "admin requested a retry", "admin chose Done"},
 	},
+	"each retry keeps its message and its user": {
+		given: func(d *delivery) {
+			d.job = d.Script(d.name, "now fail=2").Agent(d.name)
+			d.start()
+			for retries := range int32(2) {
+				d.Await(d.name, "to fail", func(job *v1alpha1.Delegation) bool {
+					return job.Status.Delivery.Retry == retries && job.Status.Phase == v1alpha1.PhaseFailed
+				})
+				d.run("retry", "--force")
+			}
+			d.complete()
+		},
+		wantTasks:   3,
+		wantRetries: 2,
+		want:        []string{"admin requested a retry", "after Failed", "admin requested a retry", "after Failed"},
+	},
 	"a cancellation doesn't take an unknown message back": {
 		given: func(d *delivery) {
 			d.becomeUnknownWithTask()
@@ -270,7 +288,10 @@ func TestEachStatementMatchesWhatTheAgentHasReceived(t *testing.T) {
 				"the page": visibleText(request(t, link("conversation/"+job), "")),
 			} {
 				expectInOrder(t, text, tc.want...)
-				expectTrueClaims(t, source, text, tc.wantTasks)
+				expectTrueClaims(t, source, text, tc.wantTasks-tc.wantRetries)
+				if sends := strings.Count(text, "Sent to ") + strings.Count(text, "UTC sent "); tc.wantRetries > 0 && sends != tc.wantTasks {
+					t.Errorf("%s shows %d sends, want %d", source, sends, tc.wantTasks)
+				}
 				expectEvents(t, source, text, d.Get(job))
 			}
 		})
@@ -335,3 +356,27 @@ func visibleText(page response) string {
 }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+func TestJobThatIsMarkedAsDoneWithoutATaskOffersNoRevision(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.StartManager()
+	d := s.newDelivery("pay", "now")
+	d.becomeUnknownWithoutTask()
+	d.run("resolve", "--done")
+
+	page := visibleText(request(t, s.linkOf("anna")("conversation/pay"), ""))
+
+	assert.Contains(t, "the page", page, "marked as done")
+	assert.Omits(t, "the page", page, "Ask for a revision")
+}
+
+func TestFailedFilterPointsToFailuresThatWaitForADecision(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.createJobInDoubt("pay")
+
+	got := request(t, s.linkOf("anna")("work")+"?show=Failed", "")
+
+	assert.Contains(t, "the page", visibleText(got), "may be done are under Waiting for you", "No jobs found that match the filter")
+}
