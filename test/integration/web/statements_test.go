@@ -72,8 +72,9 @@ func (d *delivery) run(verb string, flags ...string) {
 }
 
 func (d *delivery) retry() {
+	before := d.Get(d.name).Status.Delivery.Retry
 	d.run("retry", "--force")
-	d.Await(d.name, "to be retried", func(job *v1alpha1.Delegation) bool { return job.Status.Delivery.Retry > 0 })
+	d.Await(d.name, "to be retried", func(job *v1alpha1.Delegation) bool { return job.Status.Delivery.Retry > before })
 }
 
 func (d *delivery) complete() { d.AwaitPhase(d.name, v1alpha1.PhaseCompleted) }
@@ -232,11 +233,9 @@ var deliveryCases = map[string]struct {
 		given: func(d *delivery) {
 			d.job = d.Script(d.name, "now fail=2").Agent(d.name)
 			d.start()
-			for retries := range int32(2) {
-				d.Await(d.name, "to fail", func(job *v1alpha1.Delegation) bool {
-					return job.Status.Delivery.Retry == retries && job.Status.Phase == v1alpha1.PhaseFailed
-				})
-				d.run("retry", "--force")
+			for range 2 {
+				d.AwaitPhase(d.name, v1alpha1.PhaseFailed)
+				d.retry()
 			}
 			d.complete()
 		},
