@@ -72,7 +72,7 @@ func (dec *decision) planUnfinished() Step {
 	}
 
 	if dec.record.Delivery == record.EndedLocally {
-		return cmp.Or(dec.planResultsOfJournaledVerdict(), dec.planEndRestore())
+		return cmp.Or(dec.planSenderStatusWait(), dec.planResultsOfJournaledVerdict(), dec.planEndRestore())
 	}
 
 	resolution := dec.applicableResolution()

@@ -12,8 +12,11 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file keeps a job from completing without a result while another manager's send may still be open, as during a
-// rollout. Some agents return the result only in that response, and a finished job can no longer take it.
+// This file keeps a job from ending while another manager may still record the response to its send, as during a
+// rollout. Only that response may have the task or its result, and a finished job can no longer take them.
+
+// statusWriteGrace is how long another manager may take between its writes of the journal and of the status.
+const statusWriteGrace = 10 * time.Second
 
 // needsOtherResponse reports whether the task has completed without a result that another manager may still receive.
 func (dec jobDecision) needsOtherResponse(draft *statusDraft, result *CallResult) bool {
@@ -53,4 +56,20 @@ func (dec jobDecision) planOtherResponseWait(draft *statusDraft, result *CallRes
 // waitForOtherResponse returns the wait for the attempt's deadline, at which a last poll completes the job.
 func (dec jobDecision) waitForOtherResponse() Step {
 	return limitWait(Wait{Until: dec.attempt.Deadline, Poll: true}, dec.nextDuplicateCancel())
+}
+
+// planSenderStatusWait lets a manager that has journaled the end of a new task write the status too. Nobody else may
+// bind that task, because a journal can be forged. It returns nil if there is no such write to wait for.
+func (dec *decision) planSenderStatusWait() Step {
+	if dec.record.IsReply() || dec.record.HasMissedTaskStart() || dec.attempt.Holder == dec.Self {
+		return nil
+	}
+
+	end := dec.record.End
+	hasUnboundTask := end.Task != "" && dec.status.TaskID == ""
+	until := earliest(end.Time.Add(statusWriteGrace), dec.attempt.Deadline)
+	if !hasUnboundTask || dec.hasPassed(until) {
+		return nil
+	}
+	return Wait{Until: until}
 }

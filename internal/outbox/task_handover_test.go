@@ -161,6 +161,36 @@ func TestSuccessorWaitsOnlyForAResponseThatMayHoldTheResult(t *testing.T) {
 	}
 }
 
+// The sender writes the verdict to the journal, and then the task to the status.
+func TestSuccessorLetsTheSenderRecordAFailedVerdict(t *testing.T) {
+	journalVerdict := func(t *testing.T) *world {
+		w := newWorld(t)
+		handOverDuringSend(w, nil)
+		w.SetAttemptDeadline(5 * time.Minute)
+		w.Respond(wire.SendMessage, wire.Accepted)
+		w.Result.Task = taskIn(v1alpha1.TaskStateCompleted)
+		w.Result.Evidence = &Evidence{LacksSuccessfulCall: true, Generation: w.Delegation.Generation}
+		w.SetJournal(*nextStep[Update](w).Journal)
+		w.Restart()
+		return w
+	}
+
+	t.Run("it writes nothing while the sender may", func(t *testing.T) {
+		w := journalVerdict(t)
+
+		assert.Equal(t, "the end of the wait", nextStep[Wait](w).Until.Sub(w.Journal().End.Time), statusWriteGrace)
+	})
+
+	t.Run("it ends the job if the sender has crashed", func(t *testing.T) {
+		w := journalVerdict(t)
+		w.Now = w.Now.Add(statusWriteGrace)
+
+		w.Settle()
+
+		assert.Equal(t, "the reason", w.Delegation.Status.Reason(), v1alpha1.ReasonExpectationNotMet)
+	})
+}
+
 func TestLateResponseDoesNotReplaceANewerQuestion(t *testing.T) {
 	tests := map[string]*wire.Task{
 		"with an earlier question": askingTask("Pay?"),

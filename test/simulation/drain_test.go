@@ -23,6 +23,23 @@ var drainScenarios = map[string]func(*world){
 	"a rollout keeps the responses of an agent that stores its tasks late": rollOutDuringSends(
 		traits{holdsResponse: true, storesLate: true, lookup: v1alpha1.LookupAuthoritative}),
 
+	"a rollout keeps the task of a job that fails for lack of a result": func(w *world) {
+		old, a := w.setUpLeader(onlyResponds)
+		jobs := []string{"pay", "ship", "bill", "book"}
+		for _, name := range jobs {
+			a.submit(books, script{Name: name, Work: 20 * time.Second, ReturnsNothing: true})
+		}
+		time.Sleep(10 * time.Second) // the sends begin
+
+		w.restartManager()
+
+		old.expectExitWithin(responseLag + 15*time.Second)
+		for _, name := range jobs {
+			w.expectReason(name, v1alpha1.ReasonExpectationNotMet)
+			w.expect(w.get(books, name).Status.TaskID != "", "%s has no taskId", name)
+		}
+	},
+
 	"a successor waits for the only result": func(w *world) {
 		old, a := w.setUpLeader(traits{holdsResponse: true, hidesResults: true})
 		a.submit(books, script{Name: "ended", Work: 5 * time.Second})

@@ -49,6 +49,8 @@ type script struct {
 	ToolAsksItself bool `json:"toolAsksItself,omitempty"`
 	// HasLargeResult makes the result too large for the status, so that it needs a store.
 	HasLargeResult bool `json:"large,omitempty"`
+	// ReturnsNothing makes the task complete without a result.
+	ReturnsNothing bool `json:"returnsNothing,omitempty"`
 	// Hangs makes the gateway forward the first message of the job, and then keep the connection open without a response.
 	Hangs bool `json:"hangs,omitempty"`
 }
@@ -212,6 +214,9 @@ func (t *task) historyIn(state v1alpha1.TaskState) []json.RawMessage {
 }
 
 func (t *task) artifacts() []any {
+	if t.ReturnsNothing {
+		return nil
+	}
 	return []any{map[string]any{"artifactId": "result", "parts": textParts(t.result())}}
 }
 
