@@ -3,7 +3,7 @@
 
 // Command agent is the A2A 1.0 JSON-RPC agent of the end-to-end tests. The path of a call chooses the response:
 //
-//	/honest        a completed task without a result
+//	/honest        a completed task with a result of one byte
 //	/result/BYTES  a completed task with a result of that size
 //	/slow/DELAY    the same as /honest, but a message blocks for that long, such as 60s
 //	/bomb/FIELD    30 KB of gzip, which expand to millions of JSON values in error, metadata or parts
@@ -123,12 +123,9 @@ func (a *agent) serveRPC(w http.ResponseWriter, r *http.Request) {
 
 func writeTask(w io.Writer, before, id string, resultSize int, after string) {
 	_, _ = fmt.Fprintf(w, "%s"+completedTask, before, id)
-	if resultSize > 0 {
-		_, _ = io.WriteString(w, `{"artifactId":"result","name":"result.txt","parts":[{"text":"`)
-		_, _ = w.Write(filler[:min(resultSize, len(filler))])
-		_, _ = io.WriteString(w, `"}]}`)
-	}
-	_, _ = io.WriteString(w, `]}`+after)
+	_, _ = io.WriteString(w, `{"artifactId":"result","name":"result.txt","parts":[{"text":"`)
+	_, _ = w.Write(filler[:min(max(resultSize, 1), len(filler))])
+	_, _ = io.WriteString(w, `"}]}]}`+after)
 }
 
 func newBomb(before, value, after string) []byte {
