@@ -40,8 +40,8 @@ func (b hostileBatch) nameOf(i int) string { return fmt.Sprint(b.name, "-", i) }
 
 var hostileBatches = []hostileBatch{
 	{name: "bomb-error", count: 2, path: "/bomb/error", want: "^Rejected: .*InvalidParams"},
-	{name: "bomb-metadata", count: 2, path: "/bomb/metadata", want: omitted},
-	{name: "bomb-parts", count: 2, path: "/bomb/parts", want: omitted},
+	{name: "bomb-metadata", count: 2, path: "/bomb/metadata", want: unchecked},
+	{name: "bomb-parts", count: 2, path: "/bomb/parts", want: unchecked},
 	{name: "backlog", count: 100, configMap: "large", attachments: 8, want: "^AgentUnreachable: "},
 	{name: "attachments", count: 1, path: "/honest", configMap: "small", attachments: 40, want: "^Completed: "},
 	{name: "huge-results", count: 4, path: "/result/31457280", want: omitted},
@@ -50,6 +50,7 @@ var hostileBatches = []hostileBatch{
 }
 
 const (
+	unchecked = "^ExpectationNotMet: .*too large for its calls to be checked"
 	omitted   = "^ResultMissing: .*; omitted: .*too large"
 	notStored = "^ResultsNotStored: .*down.example.com"
 )
