@@ -195,6 +195,7 @@ func (s *sim) writeRetryRequest(id int, request v1alpha1.RetryRequest) {
 		return
 	}
 
+	s.lastCause = s.events
 	s.noteConsent(consentRetry, id, request.MessageID, request.Number)
 	if request.Force {
 		s.noteConsent(consentForce, id, request.MessageID, request.Number)

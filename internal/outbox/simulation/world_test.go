@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxEvents bounds the events after the last fault. More of them mean a loop.
+	// maxEvents bounds the events after the last fault or retry request. More of them mean a loop.
 	maxEvents = 100_000
 	// restTime is how long after the last fault, the last action of a user and the last change at the agent everything has to be at rest.
 	// It outlasts every deadline of a Delegation.
@@ -47,6 +47,8 @@ type sim struct {
 
 	// faultsEnd is when the last fault is over.
 	faultsEnd time.Duration
+	// lastCause is the number of the last event that was a retry request, or at which there were faults.
+	lastCause uint64
 	// managersStopped is true if an administrator has stopped all managers.
 	managersStopped bool
 	// quiet is set while checkQuiet runs: everything is at rest then.
@@ -96,14 +98,14 @@ func (s *sim) run() *brokenPromise {
 
 // runUntilRest plays the events until the end of the plan, which they may postpone.
 func (s *sim) runUntilRest() {
-	lastFaultyEvent := s.events
+	s.lastCause = s.events
 	for s.violation == nil && s.hasEventUntil(s.plan.end) {
 		s.runNextEvent()
 
 		if s.elapsed < s.faultsEnd {
-			lastFaultyEvent = s.events
+			s.lastCause = s.events
 		}
-		if s.events > lastFaultyEvent+maxEvents {
+		if s.events > s.lastCause+maxEvents {
 			s.violate(promiseNoLoop, "no rest after %d events without a fault", maxEvents)
 			s.queue = nil
 		}
