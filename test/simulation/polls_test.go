@@ -5,6 +5,7 @@ package simulation
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -42,6 +43,15 @@ var pollScenarios = map[string]func(*world){
 		w.answerQuestionOf("pay")
 
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
+	},
+	"a question shows within seconds after a 429 has ended the eager polls": func(w *world) {
+		a := w.setUp(traits{})
+		a.refuseMessages(http.StatusTooManyRequests, time.Second)
+
+		a.submit(books, script{Name: "pay", Work: 2 * time.Second, Questions: 1})
+
+		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
+		w.expectWithinSeconds("pay", v1alpha1.ReasonInputRequired)
 	},
 	"polls back off at a rate limit that isn't declared, and leave room for a message": func(w *world) {
 		a := w.setUp(traits{rateLimit: rateLimit{perMinute: 60}})

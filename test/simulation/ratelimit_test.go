@@ -170,19 +170,10 @@ var rateLimitScenarios = map[string]func(*world){
 		// The reply has one chance a minute, and may lose several in a row to the polls.
 		replyBesidePolls(w, rateLimit{perMinute: 30}, 40, 20*time.Minute)
 	},
-	"a batch of replies gets through an undeclared limit per minute": func(w *world) {
-		a := w.setUp(traits{})
-		a.submitBatch(books, 12, script{Name: "pay", Work: time.Second, Questions: 1})
-		time.Sleep(time.Minute) // all tasks ask
-		a.setLimit(rateLimit{perMinute: 12})
+	// The replies need 36 requests, and the polls take at least half of the limit.
+	"a batch of replies gets through an undeclared limit per minute":    repliesInABatch(12, 15*time.Minute),
+	"a batch of replies gets through a limit of four requests a minute": repliesInABatch(4, 90*time.Minute),
 
-		for i := range 12 {
-			w.answerQuestionOf(fmt.Sprintf("pay-%02d", i))
-		}
-
-		time.Sleep(15 * time.Minute) // the replies need 36 requests, and the polls take about half of the limit
-		a.expectOpenTasks(0)
-	},
 	"a reply that gets a 429 causes no poll by its job": func(w *world) {
 		a := w.setUp(traits{})
 		a.awaitQuestion()
@@ -240,6 +231,19 @@ var rateLimitScenarios = map[string]func(*world){
 		w.expectNoWriteDuring(5*time.Minute, "pay")
 		w.expectReason("pay", v1alpha1.ReasonWaitingForContext)
 		w.expectEnd(books, "pay", 5*time.Minute, v1alpha1.PhaseCompleted)
+	},
+	"a job that waits for a busy context uses less than half of a low limit": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "audit", Work: 10 * time.Minute}, inContext("c"), orphaning)
+		w.mustAwait(books, "audit", v1alpha1.ReasonWorking)
+		w.deleteAndWait(books, "audit")
+		a.setLimit(evenly(12))
+
+		a.submit(books, script{Name: "pay", Work: time.Second}, inContext("c"), withMessageID("m-1"))
+		time.Sleep(3 * time.Minute) // the job finds a gap that suits the limit
+
+		requests := a.countRequestsDuring(5 * time.Minute)
+		w.expect(requests < 30, "the job made %d requests in five minutes; want fewer than 30", requests)
 	},
 	"a job keeps backing off from a busy context after a 429": func(w *world) {
 		a := w.setUp(traits{})
@@ -383,4 +387,21 @@ func (a *agent) findOldestCheckOfReply() time.Duration {
 		}
 	}
 	return longest
+}
+
+// repliesInABatch answers twelve questions at once, and expects their tasks to end within a time.
+func repliesInABatch(perMinute int32, within time.Duration) func(*world) {
+	return func(w *world) {
+		a := w.setUp(traits{})
+		a.submitBatch(books, 12, script{Name: "pay", Work: time.Second, Questions: 1})
+		time.Sleep(time.Minute) // all tasks ask
+		a.setLimit(rateLimit{perMinute: perMinute})
+
+		for i := range 12 {
+			w.answerQuestionOf(fmt.Sprintf("pay-%02d", i))
+		}
+
+		time.Sleep(within)
+		a.expectOpenTasks(0)
+	}
 }
