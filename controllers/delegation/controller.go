@@ -291,7 +291,10 @@ func (r *Reconciler) requeueForWait(rc *reconciliation, wait outbox.Wait) ctrl.R
 // requeueForCall returns the result of a reconcile that has ended with a queuedError. The Delegation is woken when its
 // turn comes. If it is new or Pending, it is also requeued in time to report a long wait.
 func (r *Reconciler) requeueForCall(rc *reconciliation, limit record.Limit, until time.Time) ctrl.Result {
-	rc.state.wasQueued = true
+	// A job that first waits while others are being stopped was free to start, so those stops must not hold it back.
+	if r.lastStop(rc.delegation).IsZero() {
+		rc.state.wasQueued = true
+	}
 	if rc.delegation.DeletionTimestamp != nil {
 		rc.state.deletionQueued = r.Clock.Now()
 	}

@@ -24,7 +24,7 @@ type delegationState struct {
 
 	// queue is the wait of a new or Pending Delegation for a limit, or the zero value.
 	queue queueWait
-	// wasQueued is true if the Delegation has ever waited for a limit.
+	// wasQueued is true if the Delegation has ever waited for a limit, except for a call during outbox.StopPause.
 	wasQueued bool
 	// rateLimit outlives a reconcile only while the Delegation is queued for a rate token. It may be nil.
 	rateLimit *ratelimit.Caller

@@ -138,8 +138,15 @@ var breakerScenarios = map[string]func(*world){
 	},
 	"expired token releases no running task":        outageReleasesNoTask(http.StatusUnauthorized),
 	"outage with HTTP 500 releases no running task": outageReleasesNoTask(http.StatusInternalServerError),
-	"trickle of cancels delays no new job": func(w *world) {
-		a := w.setUp(traits{})
+
+	"trickle of cancels delays no new job":                 trickleDelaysNoNewJob(traits{}),
+	"trickle of cancels delays no new job at a rate limit": trickleDelaysNoNewJob(withDeclaredRate(120, traits{})),
+}
+
+// trickleDelaysNoNewJob creates a job while other jobs are canceled one after the other.
+func trickleDelaysNoNewJob(agent traits) func(*world) {
+	return func(w *world) {
+		a := w.setUp(agent)
 		a.submitBatch(books, 10, script{Name: "old", Work: time.Hour})
 		w.mustAwait(books, "old-09", v1alpha1.ReasonWorking)
 
@@ -152,7 +159,7 @@ var breakerScenarios = map[string]func(*world){
 		time.Sleep(3 * time.Second) // the cancels are under way
 
 		a.expectPromptStart(books, "new")
-	},
+	}
 }
 
 // outageReleasesNoTask checks that a task keeps counting against the task limit while all calls to its agent fail.
