@@ -1,6 +1,6 @@
 # One image contains all programs. It runs the manager, unless the container sets another command.
 # make audit and make release read their Go version from the next line.
-ARG BUILDER_IMAGE=docker.io/library/golang:1.26.12
+ARG BUILDER_IMAGE=docker.io/library/golang:1.27.5
 ARG BASE_IMAGE=gcr.io/distroless/static:nonroot
 
 # Go cross-compiles, so no stage needs emulation.

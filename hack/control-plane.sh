@@ -12,7 +12,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 kubernetes=${K8S:-1.34}    # of conda-forge and setup-envtest
 etcd=3.4.16                # of conda-forge
 setup_envtest=v0.25.3      # as go.mod has controller-runtime
-from_source=v1.37.2        # as hack/localcluster/go.mod has it
+from_source=v1.37.3        # as hack/localcluster/go.mod has it
 log=bin/control-plane.log
 
 # link SOURCE DIRECTORY links the programs, unless a required one doesn't run.

@@ -1,12 +1,11 @@
 module github.com/delegation-dev/delegation-operator/pkg/idempotency
 
-go 1.26.0
+go 1.27.0
 
 // Each version here becomes a minimum for every agent that imports this library. Raise one only for a fix that the
 // library needs. The operator's go.mod selects newer versions for the programs that it builds.
 require (
 	github.com/a2aproject/a2a-go/v2 v2.7.0
-	github.com/go-json-experiment/json v1.27.0
 	github.com/jackc/pgx/v5 v5.12.0
 	modernc.org/sqlite v1.50.0
 )

@@ -60,7 +60,7 @@ func findNode(t testing.TB, program string) string {
 		_, err = os.Stat(filepath.Join(filepath.Dir(program), "node_modules", ".package-lock.json"))
 	}
 	if err != nil {
-		need.Installed(t, fmt.Errorf("install Node.js 20 or newer with npm, and run `make interop-deps` (%w)", err))
+		need.Installed(t, fmt.Errorf("install Node.js 26 or newer with npm, and run `make interop-deps` (%w)", err))
 	}
 	return node
 }

@@ -1,6 +1,6 @@
 module github.com/delegation-dev/delegation-operator/hack/tools/vulndb
 
-go 1.26.0
+go 1.27.0
 
 tool golang.org/x/vulndb/cmd/indexdb
 

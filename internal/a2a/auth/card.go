@@ -11,8 +11,9 @@ import (
 	"fmt"
 	"strings"
 
+	"encoding/json/jsontext"
+
 	"github.com/go-jose/go-jose/v4"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )

@@ -13,8 +13,9 @@ import (
 	"slices"
 	"strconv"
 
+	"encoding/json/jsontext"
+
 	"github.com/a2aproject/a2a-go/v2/a2a"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Digest is [DigestJSON] for a decoded message.

@@ -18,8 +18,9 @@ import (
 	"sync"
 	"testing"
 
+	"encoding/json/jsontext"
+
 	"github.com/go-jose/go-jose/v4"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Signer signs agent cards with one key.
