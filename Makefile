@@ -85,7 +85,7 @@ lint: $(GOLANGCI_LINT) $(TOOLS)/ruff ## Run the linters.
 	cd cmd/notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
 # Each adapter is checked against the framework in its own environment.
-MYPY = MYPYPATH=examples/python:$(1) $(TOOLS)/mypy --cache-dir=$(BIN)/mypy-cache --python-version=3.12 \
+MYPY = MYPYPATH=examples/python:$(1) $(TOOLS)/mypy --cache-dir=$(BIN)/mypy-cache --python-version=$(file < .python-version) \
 	--python-executable=$(BIN)/venvs/$(1)/bin/python --disallow-untyped-defs --follow-imports=silent
 
 .PHONY: typecheck
@@ -297,33 +297,43 @@ interop-deps: $(if $(shell command -v npm),$(INTEROP_MODULES),interop-without-np
 
 .PHONY: interop-without-npm
 interop-without-npm:
-	@echo "npm is missing: the tests with JavaScript agents fail without it; install Node.js 20 or newer with npm"
+	@echo "npm is missing: the tests with JavaScript agents fail without it; install Node.js 26 or newer with npm"
 
-# The frameworks of examples/ and OpenClaw need Node.js 24.16. If the one in PATH is older, conda-forge's is used.
+# The frameworks of examples/ and OpenClaw need Node.js 26. If the one in PATH is older, conda-forge's is used.
 NODE_DIR := $(BIN)/conda-forge-node
-EXAMPLES_NODE := $(if $(shell node -p 'process.versions.node.localeCompare("24.16", "en", {numeric: true}) >= 0 || ""' 2>/dev/null),,$(NODE_DIR)/bin/node)
+EXAMPLES_NODE := $(if $(shell node -p 'parseInt(process.versions.node) >= 26 || ""' 2>/dev/null),,$(NODE_DIR)/bin/node)
 EXAMPLES_MODULES := $(patsubst %/package.json,%/node_modules/.package-lock.json,$(wildcard examples/*/package.json))
 OPENCLAW_MODULES := test/interop/openclaw/node_modules/.package-lock.json
 
 $(NODE_DIR)/bin/node:
-	micromamba create --yes --quiet --prefix $(abspath $(NODE_DIR)) --override-channels --channel conda-forge nodejs=24.16.0
+	micromamba create --yes --quiet --prefix $(abspath $(NODE_DIR)) --override-channels --channel conda-forge nodejs=26
 
 $(EXAMPLES_MODULES) $(OPENCLAW_MODULES): | $(EXAMPLES_NODE)
 examples interop interop-frameworks interop-isolated: export PATH := $(if $(EXAMPLES_NODE),$(abspath $(NODE_DIR))/bin:)$(PATH)
 
 .PHONY: examples
-examples: $(EXAMPLES_NODE) $(EXAMPLES_MODULES) ## Install the agents of examples/, and Node.js 24 if it is missing.
+examples: $(EXAMPLES_NODE) $(EXAMPLES_MODULES) ## Install the agents of examples/, and Node.js 26 if it is missing.
 
 # The scripted model runs with this Python, and the environments of the Python agents are based on it.
 PYTHON_DIR := $(BIN)/conda-forge-python
 
+INSTALL_PYTHON = micromamba create --yes --quiet --prefix $(abspath $(@:/bin/python3=)) --override-channels --channel conda-forge
+
 $(PYTHON_DIR)/bin/python3:
-	micromamba create --yes --quiet --prefix $(abspath $(PYTHON_DIR)) --override-channels --channel conda-forge python=3.12
+	$(INSTALL_PYTHON) python=$(file < .python-version)
+
+$(PYTHON_DIR)-%/bin/python3:
+	$(INSTALL_PYTHON) python=$*
+
+# python-of returns the Python of an agent's directory. If a dependency has no build for the project's version, that
+# directory has a .python-version of its own.
+python-of = $(PYTHON_DIR)$(addprefix -,$(file < $(1)/.python-version))/bin/python3
 
 # The agent in DIRECTORY has its environment in bin/venvs/DIRECTORY.
 $(BIN)/venvs/%/pyvenv.cfg: %/requirements.txt | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
+	@$(MAKE) --silent $(call python-of,$*)
 	rm -rf $(@D)
-	$(TOOLS)/uv venv --quiet --python $(PYTHON_DIR)/bin/python3 $(@D)
+	$(TOOLS)/uv venv --quiet --python $(call python-of,$*) $(@D)
 	$(TOOLS)/uv pip sync --quiet --python $(@D) $<
 
 # FRAMEWORKS narrows interop-frameworks and interop-python to the agents in the directories with these names.
@@ -470,7 +480,7 @@ $(TOOLS)/indexdb: hack/tools/vulndb/go.mod hack/tools/vulndb/go.sum
 	@hack/heartbeat.sh "building indexdb" go -C hack/tools/vulndb build -buildvcs=false -ldflags '-s -w' -o $(abspath $@) tool
 
 # These tools take minutes to compile, so they come from conda-forge. Without micromamba, Go builds the same version.
-GOLANGCI_LINT_VERSION := 2.12.2
+GOLANGCI_LINT_VERSION := 2.16.0
 HELM_VERSION := 4.2.0
 KUSTOMIZE_VERSION := 5.8.1
 

@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 missing() { echo "left out: tests that need $1. To include them: $2"; }
 
 compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || command -v initdb >/dev/null || missing PostgreSQL 'apt-get install postgresql'
-command -v npm >/dev/null || missing npm 'install Node.js 20 or newer'
+command -v npm >/dev/null || missing npm 'install Node.js 26 or newer'
 command -v chromium >/dev/null || missing Chromium 'apt-get install chromium'
 [[ -e bin/tools/helm ]] || missing helm 'make bin/tools/helm'
 command -v promtool >/dev/null || missing promtool 'apt-get install prometheus'

@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: 90
     # .ci/run installs Debian packages.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size=1g --privileged # make interop-python creates a network namespace
     steps:
     - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
@@ -33,7 +33,7 @@ jobs:
         fetch-depth: 0 # make test-upgrade builds an earlier commit
     - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
       with:
-        node-version: 20
+        node-version: 26
     - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
@@ -64,7 +64,7 @@ jobs:
         persist-credentials: false
     - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         cache: true
     - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       with:

@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged # several targets create a network namespace, and test-release a container
     env:
       CI: "true" # a test fails if its tools are missing
@@ -38,7 +38,7 @@ jobs:
     - if: inputs.target == 'test-browser'
       uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
       with:
-        node-version: 20
+        node-version: 26
     - if: inputs.target == 'test-browser'
       run: apt-get update -qq && apt-get install -y -qq --no-install-recommends chromium
     - if: inputs.target == 'test-release'

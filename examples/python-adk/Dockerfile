@@ -1,7 +1,7 @@
 # The build context is the examples directory, because the Python examples share resume.py:
 #
 #   docker build --file examples/python-adk/Dockerfile --tag localhost/clerk:dev examples
-FROM docker.io/library/python:3.12-slim
+FROM docker.io/library/python:3.15-slim
 WORKDIR /app
 
 COPY python-adk/requirements.txt ./

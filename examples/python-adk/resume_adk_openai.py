@@ -31,7 +31,7 @@ class OpenAIChat(OpenAILlm):
 
     async def generate_content_async(
         self, llm_request: LlmRequest, stream: bool = False
-    ) -> AsyncGenerator[LlmResponse, None]:
+    ) -> AsyncGenerator[LlmResponse]:
         try:
             async for response in super().generate_content_async(llm_request, stream=False):
                 yield response

@@ -158,7 +158,7 @@ class _Execution:
         stream = self.graph.astream(graph_input, self.config, stream_mode="tasks", subgraphs=True, durability="sync")
 
         # LangGraph declares an iterator of dicts, but with subgraphs=True this is a generator of pairs.
-        events = cast(AsyncGenerator[tuple[tuple[str, ...], dict], None], stream)
+        events = cast(AsyncGenerator[tuple[tuple[str, ...], dict]], stream)
         try:
             async with aclosing(events):
                 async for _namespace, node in events:
