@@ -6,7 +6,6 @@ package expect
 import (
 	"bytes"
 	"encoding/json"
-
 	"encoding/json/jsontext"
 )
 

@@ -7,11 +7,10 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"strings"
-
-	"encoding/json/jsontext"
 
 	"github.com/go-jose/go-jose/v4"
 

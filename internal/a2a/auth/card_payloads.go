@@ -6,10 +6,9 @@ package auth
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"maps"
 	"slices"
-
-	"encoding/json/jsontext"
 
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
 	"google.golang.org/genproto/googleapis/api/annotations"

@@ -12,10 +12,9 @@
 package cache
 
 import (
-	"time"
-
 	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"

@@ -7,13 +7,12 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-
-	"encoding/json/jsontext"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 )

@@ -13,12 +13,11 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"encoding/pem"
 	"strings"
 	"sync"
 	"testing"
-
-	"encoding/json/jsontext"
 
 	"github.com/go-jose/go-jose/v4"
 )
