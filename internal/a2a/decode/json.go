@@ -137,6 +137,10 @@ func (o Object) lastObject(name string) Object {
 // compactJSON returns a copy of raw without insignificant whitespace. Numbers keep their precision, and invalid JSON
 // is copied unchanged.
 func compactJSON(raw string) []byte {
+	if raw == "" {
+		return nil // a missing member, for which json.Compact would allocate an error
+	}
+
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, []byte(raw)); err != nil {
 		return []byte(raw)
