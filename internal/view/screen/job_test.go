@@ -90,7 +90,7 @@ func TestCancellationClaimsOnlyWhatIsRecorded(t *testing.T) {
 			job := &delegation("x", "Pay").d
 			job.Spec.Cancel = true
 			if tc.client != "" {
-				fields := &metav1.FieldsV1{Raw: []byte(`{"f:spec":{"f:cancel":{}}}`)}
+				fields := metav1.NewFieldsV1(`{"f:spec":{"f:cancel":{}}}`)
 				job.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: tc.client, Time: afterNoon(time.Hour), FieldsV1: fields}}
 			}
 
