@@ -85,7 +85,7 @@ lint: $(GOLANGCI_LINT) $(TOOLS)/ruff ## Run the linters.
 	cd cmd/notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
 # Each adapter is checked against the framework in its own environment.
-MYPY = MYPYPATH=examples/python:$(1) $(TOOLS)/mypy --cache-dir=$(BIN)/mypy-cache --python-version=$(file < .python-version) \
+MYPY = MYPYPATH=examples/python:$(1) $(TOOLS)/mypy --cache-dir=$(BIN)/mypy-cache \
 	--python-executable=$(BIN)/venvs/$(1)/bin/python --disallow-untyped-defs --follow-imports=silent
 
 .PHONY: typecheck
@@ -513,7 +513,6 @@ $(TOOLS)/actionlint: CONDA_PACKAGE := actionlint=1.7.12
 $(TOOLS)/argocd: CONDA_PACKAGE := argocd-cli=3.4.3
 $(TOOLS)/cosign: CONDA_PACKAGE := cosign=2.6.0
 $(TOOLS)/goreleaser: CONDA_PACKAGE := goreleaser=2.11.2
-$(TOOLS)/mypy: CONDA_PACKAGE := mypy=2.3.0
 $(TOOLS)/redis-server: CONDA_PACKAGE := redis-server=8.8.0
 $(TOOLS)/ruff: CONDA_PACKAGE := ruff=0.16.9
 $(TOOLS)/shellcheck: CONDA_PACKAGE := shellcheck=0.11.0
@@ -522,9 +521,15 @@ $(TOOLS)/uv: CONDA_PACKAGE := uv=0.12.21
 $(TOOLS)/weed: CONDA_PACKAGE := seaweedfs=4.18
 $(TOOLS)/yq: CONDA_PACKAGE := go-yq=4.53.2
 
-$(addprefix $(TOOLS)/,actionlint argocd cosign goreleaser mypy redis-server ruff shellcheck syft uv weed yq): $(TOOLS)/%:
+$(addprefix $(TOOLS)/,actionlint argocd cosign goreleaser redis-server ruff shellcheck syft uv weed yq): $(TOOLS)/%:
 	micromamba create --yes --quiet --prefix $(abspath $(BIN)/conda-forge-$*) --override-channels --channel conda-forge $(CONDA_PACKAGE)
 	@mkdir -p $(@D) && ln -sf ../conda-forge-$*/bin/$* $@
+
+# mypy can parse only the syntax of the Python that runs it.
+$(TOOLS)/mypy: | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
+	$(TOOLS)/uv venv --quiet --clear --python $(PYTHON_DIR)/bin/python3 $(BIN)/venvs/mypy
+	$(TOOLS)/uv pip install --quiet --python $(BIN)/venvs/mypy mypy==2.5.0
+	ln -sf ../venvs/mypy/bin/mypy $@
 
 $(TOOLS)/kubectl-krew:
 	GOBIN=$(abspath $(@D)) go install sigs.k8s.io/krew/cmd/krew@v0.4.3
