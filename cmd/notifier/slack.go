@@ -29,11 +29,12 @@ func (s *slackService) Send(n services.Notification, to services.Destination) er
 	ctx, cancel := context.WithTimeout(context.Background(), sendTimeout)
 	defer cancel()
 
-	message := cmp.Or(n.Slack, &services.SlackNotification{})
-	content, err := slackContent(n.Message, message)
+	content, err := slackContent(n.Message, n.Slack)
 	if err != nil {
 		return err
 	}
+
+	message := cmp.Or(n.Slack, &services.SlackNotification{})
 	options := append(content, s.appearance(message)...)
 
 	client := slack.New(s.Token,
@@ -45,6 +46,10 @@ func (s *slackService) Send(n services.Notification, to services.Destination) er
 }
 
 func slackContent(text string, message *services.SlackNotification) ([]slack.MsgOption, error) {
+	if message == nil {
+		return []slack.MsgOption{slack.MsgOptionText(text, false)}, nil
+	}
+
 	attachments := []slack.Attachment{}
 	if err := json.Unmarshal([]byte(cmp.Or(message.Attachments, "[]")), &attachments); err != nil {
 		return nil, fmt.Errorf("the template's attachments are invalid: %w", err)
