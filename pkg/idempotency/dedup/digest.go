@@ -65,7 +65,7 @@ func canonicalMembers(message json.RawMessage) (object, error) {
 		return nil, errors.Join(errors.New("message: must be a JSON object"), err)
 	}
 
-	canonical := jsontext.Value(message).Clone()
+	canonical := message.Clone()
 	if err := canonical.Canonicalize(); err != nil {
 		return nil, fmt.Errorf("message: %w", err)
 	}
