@@ -28,6 +28,7 @@ const server = new A2AExpressServer({
       model,
       systemPrompt: shop.instructions,
       printer: false,
+      retryStrategy: null, // the OpenAI client retries already, and Strands would go on for minutes
       tools: [
         tool({ name: 'ship', description: 'Ships an order.', inputSchema, callback: shop.ship }),
         tool({ name: 'refund', description: 'Refunds an order.', inputSchema, callback: shop.refund }),

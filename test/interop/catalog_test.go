@@ -228,10 +228,6 @@ var strands = &framework{
 	mainPackage: "@strands-agents/sdk",
 	deviations: map[string]exception{
 		"tool":          {want: "Completed, with earlier text", why: joinsTexts},
-		"approve":       {want: "Completed, no question", why: strandsSkipsQuestion},
-		"reject":        {want: "Completed, no question", why: strandsSkipsQuestion},
-		"fail":          {want: "Working", why: strandsHidesFailure},
-		"throttled":     {want: "Working", why: strandsHidesFailure},
 		"cancel":        {want: "CancelRefused, then Completed, tool ran", why: refusesCancel},
 		"lost-response": {want: "Unknown", why: listsNoTasks},
 	},
@@ -268,16 +264,12 @@ const (
 		"Approve before you delegate."
 	agnoHidesQuestion = "Agno reports a task that waits for an approval as working. " +
 		"The tool doesn't run. Set `spec.activeDeadlineSeconds`, and approve before you delegate."
-	strandsSkipsQuestion = "Strands JS reports a task that waits for an approval as completed, with the interrupt as its result. " +
-		"The tool doesn't run. Ask in the agent with the option `ask` of `HumanInTheLoop`, or approve before you delegate."
 	voltSkipsQuestion = "VoltAgent reports a task that waits for an approval as completed, without a result. " +
 		"The tool doesn't run, and the job fails. Don't use `needsApproval` over A2A; approve before you delegate."
 
-	hidesError          = "The framework doesn't pass the error's message on. Read the agent's log."
-	kagentHidesError    = "The runtime puts the error's message only into metadata, which the job doesn't show. Read the agent's log."
-	strandsHidesFailure = "Strands JS leaves the task working after the model has failed. " +
-		"Set `spec.activeDeadlineSeconds`, and read the agent's log."
-	voltFailsCall = "VoltAgent responds with an internal error instead of a failed task, so tools may have run. " +
+	hidesError       = "The framework doesn't pass the error's message on. Read the agent's log."
+	kagentHidesError = "The runtime puts the error's message only into metadata, which the job doesn't show. Read the agent's log."
+	voltFailsCall    = "VoltAgent responds with an internal error instead of a failed task, so tools may have run. " +
 		"The Delegation becomes `Unknown` with the error. Check the effects, then use `kubectl delegation resolve`."
 
 	refusesCancel = "The framework can't cancel a task. " +

@@ -17,7 +17,7 @@ const strandsApprovalName = "strands:human-in-the-loop"
 // between may come from a model, so the arguments are always taken from the last line.
 var strandsPrompt = regexp.MustCompile(`^Approve "([^"\n]*)"(?s:.*)\?\n  Input: (.*)$`)
 
-// strands implements the interrupts of Strands Agents 1.72 for Python.
+// strands implements the interrupts of Strands Agents 1.72 for Python and 1.30 for TypeScript.
 // See https://github.com/strands-agents/harness-sdk/pull/3486.
 //
 // HumanInTheLoop interrupts are approvals. The response to any other interrupt is interpreted by the agent's own code,
