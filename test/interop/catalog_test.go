@@ -79,8 +79,7 @@ var langGraph = &framework{
 	reportsTools: true,
 	raisedCall:   notListed,
 	deviations: map[string]exception{
-		"fail":    {want: "Failed, without the model's error", why: hidesError},
-		"restart": {want: "Sending", why: langGraphLosesCall},
+		"fail": {want: "Failed, without the model's error", why: hidesError},
 	},
 }
 
@@ -281,9 +280,6 @@ const (
 	listsNoTasks = "The framework can't list tasks, and it doesn't deduplicate. " +
 		"The operator doesn't resend. Put [the proxy](../dedup-proxy.md) in front."
 
-	langGraphLosesCall = "LangGraph responds only when the task has ended, so the call breaks before the operator has a task id. " +
-		"The operator looks for the task until `attemptTimeout` has passed, which the test doesn't await. " +
-		"If the Delegation becomes `Unknown`, check the effects, then use `kubectl delegation resolve`."
 	voltLosesCall = "VoltAgent responds only when the task has ended, so the call breaks before the operator " +
 		"has a task id. The Delegation becomes `Unknown`. Check the effects, then use `kubectl delegation resolve`."
 )
