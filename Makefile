@@ -479,7 +479,7 @@ $(TOOLS)/indexdb: hack/tools/vulndb/go.mod hack/tools/vulndb/go.sum
 	@mkdir -p $(@D)
 	@hack/heartbeat.sh "building indexdb" go -C hack/tools/vulndb build -buildvcs=false -ldflags '-s -w' -o $(abspath $@) tool
 
-# These tools take minutes to compile, so they come from conda-forge. Without micromamba, Go builds the same version.
+# These tools take minutes to compile, so they come from conda-forge. If that fails, Go builds the same version.
 GOLANGCI_LINT_VERSION := 2.16.0
 HELM_VERSION := 4.2.0
 KUSTOMIZE_VERSION := 5.8.1
