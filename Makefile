@@ -191,6 +191,7 @@ test-release: control-plane $(RELEASE_TOOLS) $(GOLANGCI_LINT) $(addprefix $(TOOL
 FORMATS += 2488dbea
 FORMATS += 0c9309b0
 FORMATS += 320f4211
+FORMATS += 1be77be2
 UPGRADE_FROM ?= $(if $(filter true,$(CI)),$(lastword $(FORMATS)),$(FORMATS))
 
 $(BIN)/formats/%/manager:
