@@ -330,12 +330,12 @@ $(PYTHON_DIR)-%/bin/python3:
 # directory has a .python-version of its own.
 python-of = $(PYTHON_DIR)$(addprefix -,$(file < $(1)/.python-version))/bin/python3
 
-# The agent in DIRECTORY has its environment in bin/venvs/DIRECTORY.
+# The program in DIRECTORY has its environment in bin/venvs/DIRECTORY. If that has our package, it follows the source.
 $(BIN)/venvs/%/pyvenv.cfg: %/requirements.txt | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
 	@$(MAKE) --silent $(call python-of,$*)
 	rm -rf $(@D)
 	$(TOOLS)/uv venv --quiet --python $(call python-of,$*) $(@D)
-	$(TOOLS)/uv pip sync --quiet --python $(@D) $<
+	sed 's|^\./sdk/python|--editable &|' $< | $(TOOLS)/uv pip sync --quiet --python $(@D) -
 
 # FRAMEWORKS narrows interop-frameworks and interop-python to the agents in the directories with these names.
 FRAMEWORKS ?=
