@@ -6,9 +6,11 @@ package faults
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -122,6 +124,49 @@ func TestEventRecipesWorkAtASharedAgent(t *testing.T) {
 	runRecipes(t, tenant, agent, page, tenant.Namespace+"/")
 }
 
+func TestWorkflowStepSucceedsOnlyIfItsJobHas(t *testing.T) {
+	t.Parallel()
+	const tooLarge = "job now size=5000000"
+	cases := map[string]struct {
+		script     string
+		reason     v1alpha1.Reason
+		markAsDone bool
+		want       string
+	}{
+		"succeeds with its job":                {script: "job", reason: v1alpha1.ReasonCompleted, want: "Succeeded"},
+		"fails with its job":                   {script: "job fail=1", reason: v1alpha1.ReasonFailed, want: "Failed"},
+		"waits while the agent works":          {script: "job hold", reason: v1alpha1.ReasonWorking, want: "Running"},
+		"waits for a reply":                    {script: "job ask=Pay?", reason: v1alpha1.ReasonInputRequired, want: "Running"},
+		"fails if the result is missing":       {script: tooLarge, reason: v1alpha1.ReasonResultMissing, want: "Failed"},
+		"succeeds once a user does without it": {script: tooLarge, reason: v1alpha1.ReasonResultMissing, markAsDone: true, want: "Succeeded"},
+	}
+	step := queryYAML(t, recipeBlock.FindAllStringSubmatch(readRecipes(t), -1)[3][1], "spec.templates.0.resource")
+
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const job = "workflow-0a-1b"
+			s := cluster.Space(t)
+			s.Create(s.RemoteAgent(harness.StartScriptedAgent(t, harness.Switches{}).URL).Build())
+			s.StartManager()
+			env := recipeEnvironment(t, s)
+
+			s.Shell(env + renderWorkflowStep(step, tc.script))
+			d := s.AwaitReason(job, tc.reason)
+			if tc.markAsDone {
+				s.Shell(env + "kubectl delegation resolve " + job + " --done")
+				d = s.AwaitReason(job, v1alpha1.ReasonCompleted)
+			}
+
+			if got := stepPhase(t, step, d); got != tc.want {
+				t.Errorf("the step is %s; want %s. The job's conditions are %v", got, tc.want, d.Status.Conditions)
+			}
+		})
+	}
+}
+
+var recipeBlock = regexp.MustCompile("(?s)```\\w+\n(.*?)```")
+
 func readRecipes(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/events.md")
@@ -136,7 +181,7 @@ func readRecipes(t *testing.T) string {
 func runRecipes(t *testing.T, s *harness.Space, agent *harness.Agent, page, prefix string) {
 	t.Helper()
 	env := recipeEnvironment(t, s)
-	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(page, -1)
+	blocks := recipeBlock.FindAllStringSubmatch(page, -1)
 	webhook := blocks[0][1]
 	githubStep := queryYAML(t, blocks[1][1], "0.run").Str
 	trigger := queryYAML(t, blocks[2][1], "spec.triggers.0.template.k8s")
@@ -150,7 +195,8 @@ func runRecipes(t *testing.T, s *harness.Space, agent *harness.Agent, page, pref
 	}
 
 	event := fmt.Sprintf(`{"body": {"issue": {"id": 3456789012, "title": %q}}}`, hostileText)
-	for _, recipe := range []string{webhook, githubStep, renderTrigger(trigger, event), renderWorkflowStep(workflowStep)} {
+	recipes := []string{webhook, githubStep, renderTrigger(trigger, event), renderWorkflowStep(workflowStep, hostileText)}
+	for _, recipe := range recipes {
 		name := deliverThreeTimes(t, s, env+recipe)
 		agent.Require(prefix+name, 1, 1)
 	}
@@ -158,8 +204,6 @@ func runRecipes(t *testing.T, s *harness.Space, agent *harness.Agent, page, pref
 	if n := len(agent.Ledger()); n != len(blocks) {
 		t.Errorf("%d messages; want one for each of %d recipes", n, len(blocks))
 	}
-	requireCondition(t, workflowStep.Get("successCondition").Str, v1alpha1.PhaseCompleted)
-	requireCondition(t, workflowStep.Get("failureCondition").Str, v1alpha1.PhaseRejected)
 }
 
 // hostileText breaks a recipe that doesn't quote the event's text for the shell, JSON or YAML.
@@ -196,18 +240,31 @@ func deliverThreeTimes(t *testing.T, s *harness.Space, recipe string) string {
 	return name
 }
 
-// requireCondition checks a condition of an Argo workflow, which reads it as a label selector.
-func requireCondition(t *testing.T, condition string, want v1alpha1.Phase) {
+// stepPhase evaluates the conditions of a resource template as Argo Workflows does. They are label selectors whose keys
+// are GJSON paths. One requirement of failureCondition fails the step, whereas successCondition needs all of its own.
+func stepPhase(t *testing.T, step gjson.Result, d *v1alpha1.Delegation) string {
 	t.Helper()
-	selector, err := labels.Parse(condition)
+	object, err := json.Marshal(d)
 	requireNoError(t, err)
 
-	if !selector.Matches(labels.Set{"status.phase": string(want)}) {
-		t.Errorf("%q doesn't match the phase %s", condition, want)
+	evaluate := func(condition string) (matches []bool) {
+		requirements, err := labels.ParseToRequirements(step.Get(condition).Str)
+		requireNoError(t, err)
+
+		for _, requirement := range requirements {
+			value := gjson.GetBytes(object, requirement.Key()).String()
+			matches = append(matches, requirement.Matches(labels.Set{requirement.Key(): value}))
+		}
+		return matches
 	}
-	if selector.Matches(labels.Set{"status.phase": "Working"}) {
-		t.Errorf("%q matches a job that is still Working", condition)
+
+	if slices.Contains(evaluate("failureCondition"), true) {
+		return "Failed"
 	}
+	if slices.Contains(evaluate("successCondition"), false) {
+		return "Running"
+	}
+	return "Succeeded"
 }
 
 func queryYAML(t *testing.T, text, path string) gjson.Result {
@@ -219,8 +276,8 @@ func queryYAML(t *testing.T, text, path string) gjson.Result {
 }
 
 // renderWorkflowStep returns the command that a resource template of Argo Workflows runs.
-func renderWorkflowStep(step gjson.Result) string {
-	variables := strings.NewReplacer("{{workflow.uid}}", "0a-1b", "{{=toJson(workflow.parameters.text)}}", strconv.Quote(hostileText))
+func renderWorkflowStep(step gjson.Result, text string) string {
+	variables := strings.NewReplacer("{{workflow.uid}}", "0a-1b", "{{=toJson(workflow.parameters.text)}}", strconv.Quote(text))
 	return "kubectl " + step.Get("action").Str + " -f - <<'EOF'\n" + variables.Replace(step.Get("manifest").Str) + "EOF"
 }
 
