@@ -44,7 +44,7 @@ func TestPythonTutorial(t *testing.T) {
 	agent := harness.StartScriptedAgent(t, harness.Switches{})
 	r.term.Paste("kubectl delegation agent add scripted " + agent.URL)
 	r.term.Paste("export FAULTS_URL=" + serveFaults(t, r.controlPlane, agent))
-	r.term.Paste("PYTHONPATH=.local " + servicePython + " test/interop/python/delegations_test.py --verbose")
+	r.term.Paste(servicePython + " test/interop/python/delegations_test.py --verbose")
 
 	r.follow(steps[cleanUp:])
 }
@@ -144,9 +144,9 @@ func (r *tutorial) run(block harness.Block) {
 	has := func(command string) bool { return strings.Contains(block.Code, command) }
 
 	switch {
-	case has("make demo"), has("pip install"): // startTutorial has done that
-	case block.Language == "python":
-		r.term.Paste("cat >.local/refund.py <<'END'\n" + block.Code + "END")
+	case has("make demo"), has("pip install"), has("git+https"): // startTutorial has done that
+	case has("delegation_agent.client"): // the page shows the example, below its header
+		r.term.Paste("sed -n '/^import/,$p' examples/python-service/refund.py | diff - <(cat <<'END'\n" + block.Code + "END\n)")
 	case has("kubectl delegation watch"): // it ends with the exit code 3
 		block.Code = "code=0\n" + strings.TrimSpace(block.Code) + " || code=$?\ntest $code = 3\n"
 		r.term.Run(block)

@@ -40,7 +40,6 @@ func (b *clientBench) startPython() (stop func()) {
 	root := harness.Root(b.t)
 	script := filepath.Join(root, "test/performance/clients_service.py")
 	command := exec.CommandContext(b.ctx, filepath.Join(root, pythonInterpreter), "-B", script, b.namespace)
-	command.Env = append(os.Environ(), "PYTHONPATH="+filepath.Join(root, "examples/python-service"))
 	command.Stderr = os.Stderr
 
 	calls, err := command.StdinPipe()

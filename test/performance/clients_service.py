@@ -1,14 +1,15 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Makes one call of examples/python-service/delegations.py for each line of its input, and then prints a line."""
+"""Makes one call of delegation_agent.client for each line of its input, and then prints a line."""
 
 import asyncio
 import contextlib
 import sys
 
-from delegations import Delegations
 from kubernetes.aio import client, config
+
+from delegation_agent.client import Delegations
 
 
 async def call(jobs: Delegations, words: list[str]) -> None:

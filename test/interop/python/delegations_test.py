@@ -1,7 +1,7 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Tests examples/python-service/delegations.py. TestPythonTutorial runs this file with the roles of docs/python.md.
+"""Tests delegation_agent.client. TestPythonTutorial runs this file with the roles of docs/python.md.
 
 The agent "clerk" is the ADK example, and "scripted" is the harness's ScriptedAgent. FAULTS_URL serves the faults
 that only the Go test can cause.
@@ -20,13 +20,24 @@ from unittest import mock
 from urllib.parse import urlsplit
 from urllib.request import urlopen
 
-from delegations import ContentMissing, Delegations, ExpectationNotChecked, KeyInUse, Unsuccessful
 from kubernetes.aio import client, config
+
+from delegation_agent.client import (
+    ContentMissing,
+    Delegations,
+    ExpectationNotChecked,
+    KeyInUse,
+    Unsuccessful,
+    retries,
+    watch,
+)
 
 ANNA = "orders:anna"
 BEN = "orders:ben"
 SERVICE = "system:serviceaccount:shop:orders"
 PATIENCE_SECONDS = 90
+# The script of a task whose result is too large for a cluster without a bucket.
+TOO_LARGE = "huge now size=5000000"
 
 
 def count(order, event):
@@ -301,7 +312,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         start = datetime(2099, 1, 3, 2, tzinfo=timezone(timedelta(hours=1)))
         job = await self.jobs.submit("saturday", "clerk", "Hello", not_before=start)
 
-        with self.assertLogs("delegations", "WARNING"):
+        with self.assertLogs("delegation_agent.client", "WARNING"):
             await self.jobs.submit("saturday", "clerk", "Hello", not_before=start + timedelta(days=7))
 
         self.assertEqual(field_of(job, ".spec.notBefore"), "2099-01-03T01:00:00Z")
@@ -384,6 +395,27 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
 
                 self.assertEqual((await self.jobs.result(job)).count("x"), size)
 
+    async def test_a_result_that_is_too_large_to_store_is_missing(self):
+        job = await self.jobs.submit("huge/result", "scripted", TOO_LARGE)
+
+        with self.assertRaisesRegex(ContentMissing, "The work is done"):
+            await self.jobs.result(job)
+
+    async def test_a_job_without_its_result_is_completed_only_once_it_is_marked_as_done(self):
+        job = await self.jobs.submit("huge/wait", "scripted", TOO_LARGE)
+        self.assertEqual(await self.jobs.wait(job), "ResultMissing")
+
+        mark_as_done(job)
+
+        self.assertEqual(await self.jobs.wait(job), "Completed")
+
+    async def test_a_job_without_its_result_does_not_pass_for_another_expectation(self):
+        job = await self.jobs.submit("huge/unchecked", "scripted", TOO_LARGE)
+        await self.jobs.wait(job)
+
+        with self.assertRaises(ExpectationNotChecked):
+            await self.jobs.submit("huge/unchecked", "scripted", TOO_LARGE, expect={"text": "done"})
+
     async def test_a_deleted_result_is_an_error(self):
         job = await self.jobs.submit("lost", "scripted", "lost size=10000")
         await self.jobs.wait(job)
@@ -448,7 +480,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
     async def test_a_forbidden_question_has_no_text_and_hides_no_other(self):
         long = await self.ask("forbidden ask=" + "why" * 2000, agent="scripted")
         short = await self.ask("allowed ask=Pay?", agent="scripted")
-        self.enterContext(mock.patch("delegations.REFUSAL_RETRIES", 0))
+        self.enterContext(mock.patch.object(retries, "REFUSAL_RETRIES", 0))
 
         async with config_maps_forbidden():
             texts = {question.job: question.text for question in await self.jobs.questions()}
@@ -513,7 +545,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(count(23, "refunded"), 1)
 
     async def test_the_service_replies_only_as_the_listed_staff(self):
-        self.enterContext(mock.patch("delegations.REFUSAL_RETRIES", 0))
+        self.enterContext(mock.patch.object(retries, "REFUSAL_RETRIES", 0))
         question = await self.ask("Refund order 24")
 
         for user, refusal in [(None, "requires the approve verb"), ("orders:eve", "cannot impersonate")]:
@@ -521,13 +553,13 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
                 await self.jobs.approve(question.job, question.digest, user=user)
 
     async def test_an_approver_needs_another_role_to_submit(self):
-        self.enterContext(mock.patch("delegations.REFUSAL_RETRIES", 0))
+        self.enterContext(mock.patch.object(retries, "REFUSAL_RETRIES", 0))
 
         with self.assertRaisesRegex(client.ApiException, "may create only replies"):
             await self.jobs.submit("refund/25", "clerk", "Refund order 25", user=ANNA)
 
     async def test_idle_waits_share_one_watch_and_stop_reading(self):
-        self.enterContext(mock.patch("delegations.WATCH_SECONDS", 1))
+        self.enterContext(mock.patch.object(watch, "WATCH_SECONDS", 1))
         job = await self.submit_for_later("idle")
         requests = self.record_requests()
 
@@ -585,7 +617,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
 
         requests = self.record_requests(expire_once)
 
-        with self.assertLogs("delegations", "WARNING") as logs:
+        with self.assertLogs("delegation_agent.client", "WARNING") as logs:
             wait = asyncio.create_task(self.jobs.wait(job))
             await eventually(lambda: len(requests["watch"]) == 2)
         start_now(job)
@@ -595,7 +627,8 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(len(requests["list"]), 2)
 
     async def test_a_wait_replaces_a_watch_that_does_not_end(self):
-        self.enterContext(mock.patch.multiple("delegations", WATCH_SECONDS=1, REQUEST_SECONDS=2))
+        self.enterContext(mock.patch.object(watch, "WATCH_SECONDS", 1))
+        self.enterContext(mock.patch.object(retries, "REQUEST_SECONDS", 2))
         job = await self.submit_for_later("deaf")
         requests = self.record_requests(
             lambda url: url.replace("timeoutSeconds=1", "timeoutSeconds=600&labelSelector=matches-nothing")
@@ -653,7 +686,7 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(len(replies_to(question.job)), 1)
 
     async def test_a_wait_replaces_a_silent_connection(self):
-        self.enterContext(mock.patch("delegations.REQUEST_SECONDS", 2))
+        self.enterContext(mock.patch.object(retries, "REQUEST_SECONDS", 2))
         job = await self.jobs.submit("silent", "scripted", "silent now")
 
         async with silent_connections(1) as jobs, asyncio.timeout(PATIENCE_SECONDS):
