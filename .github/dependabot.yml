@@ -27,18 +27,16 @@ updates:
   directory: /examples/strands
   schedule: {interval: monthly}
   groups: {strands: {patterns: ["*"]}}
+# The Python examples get their frameworks through our package. Dependabot can't follow the path ./sdk/python in their
+# requirements, so it updates only the package's ranges, and a maintainer then runs hack/lock-python.sh.
 - package-ecosystem: uv
-  directory: /examples/python
+  directory: /sdk/python
+  exclude-paths: [requirements.in, requirements.txt]
   schedule: {interval: monthly}
-  groups: {python: {patterns: ["*"]}}
-- package-ecosystem: uv
-  directory: /examples/python-adk
-  schedule: {interval: monthly}
-  groups: {python-adk: {patterns: ["*"]}}
-- package-ecosystem: uv
-  directory: /examples/python-langgraph
-  schedule: {interval: monthly}
-  groups: {python-langgraph: {patterns: ["*"]}}
+  groups:
+    python-adk: {patterns: [google-adk]}
+    python-langgraph: {patterns: ["lang*"]}
+    python: {patterns: ["*"]}
 - package-ecosystem: uv
   directory: /test/interop/python/adk-python
   schedule: {interval: monthly}
@@ -59,7 +57,3 @@ updates:
   directory: /test/interop/python/strands-python
   schedule: {interval: monthly}
   groups: {strands-python: {patterns: ["*"]}}
-- package-ecosystem: uv
-  directory: /examples/python-service
-  schedule: {interval: monthly}
-  groups: {python-service: {patterns: ["*"]}}

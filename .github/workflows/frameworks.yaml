@@ -4,6 +4,7 @@ on:
   pull_request:
     paths:
     - examples/**
+    - sdk/python/**
     - test/interop/python/**
 permissions:
   contents: read
@@ -34,14 +35,22 @@ jobs:
     - run: git config --global --add safe.directory "$PWD"
     - shell: bash
       run: |
-        shared=(examples/scripted_model.py examples/python/resume.py test/interop/python/shop.py)
+        shared=(examples/scripted_model.py test/interop/python/shop.py)
         changed=()
         for directory in examples/* test/interop/python/*; do
-          if [[ -f "$directory/${{ matrix.manifest }}" ]] && ! git diff --quiet HEAD^ HEAD -- "$directory" "${shared[@]}"; then
+          [[ -f "$directory/${{ matrix.manifest }}" ]] || continue
+          sources=("$directory" "${shared[@]}")
+          if grep -qF ./sdk/python "$directory/${{ matrix.manifest }}"; then
+            sources+=(sdk/python)
+          fi
+          if ! git diff --quiet HEAD^ HEAD -- "${sources[@]}"; then
             changed+=("${directory##*/}")
           fi
         done
         echo "FRAMEWORKS=${changed[*]}" | tee -a "$GITHUB_ENV"
+    # After a change of the package's ranges, the tests would otherwise pass with the old versions.
+    - if: matrix.target == 'interop-python'
+      run: hack/lock-python.sh && git diff --exit-code --ignore-matching-lines='^ *#'
     - if: env.FRAMEWORKS != ''
       uses: ./.github/actions/go-cache
       with:
