@@ -50,7 +50,7 @@ GOLANGCI_LINT := $(TOOLS)/golangci-lint
 HELM := $(TOOLS)/helm
 KUSTOMIZE := $(TOOLS)/kustomize
 AUDIT_TOOLS := $(TOOLS)/govulncheck $(TOOLS)/indexdb
-RELEASE_TOOLS := $(HELM) $(KUSTOMIZE) $(addprefix $(TOOLS)/,cosign goreleaser syft yq)
+RELEASE_TOOLS := $(HELM) $(KUSTOMIZE) $(addprefix $(TOOLS)/,cosign goreleaser hatchling syft yq)
 KUBECTL ?= $(if $(wildcard bin/k8s/kubectl),bin/k8s/kubectl,kubectl)
 
 BROWSER_MODULES := test/integration/web/node_modules/.package-lock.json
@@ -142,7 +142,7 @@ docs-api: $(CRD_REF_DOCS) ## Generate docs/api-reference.md.
 .PHONY: lint-workflows
 lint-workflows: $(TOOLS)/actionlint $(TOOLS)/shellcheck ## Check the GitHub workflows and the scripts that they run.
 	$(TOOLS)/actionlint -shellcheck $(TOOLS)/shellcheck
-	$(TOOLS)/shellcheck .ci/run hack/{audit,build-format,control-plane,prepare-release,release,rename,render-manifests,test-kubernetes,without-network}.sh
+	$(TOOLS)/shellcheck .ci/run hack/{audit,build-format,control-plane,lock-python,prepare-release,python-version,release,rename,render-manifests,test-kubernetes,without-network}.sh
 
 .PHONY: test-all
 test-all: interop-deps $(if $(shell command -v micromamba),$(TOOLS)/argocd) $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests: also crashes, installation, GitOps, the web UI, the proxy and other SDKs.
@@ -531,6 +531,12 @@ $(TOOLS)/mypy: | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
 	$(TOOLS)/uv venv --quiet --clear --python $(PYTHON_DIR)/bin/python3 $(BIN)/venvs/mypy
 	$(TOOLS)/uv pip install --quiet --python $(BIN)/venvs/mypy mypy==2.5.0
 	ln -sf ../venvs/mypy/bin/mypy $@
+
+# A release builds the wheel with this pinned backend, instead of the newest one that the package allows.
+$(TOOLS)/hatchling: | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
+	$(TOOLS)/uv venv --quiet --clear --python $(PYTHON_DIR)/bin/python3 $(BIN)/venvs/hatchling
+	$(TOOLS)/uv pip install --quiet --python $(BIN)/venvs/hatchling hatchling==1.33.0
+	ln -sf ../venvs/hatchling/bin/hatchling $@
 
 $(TOOLS)/kubectl-krew:
 	GOBIN=$(abspath $(@D)) go install sigs.k8s.io/krew/cmd/krew@v0.4.3

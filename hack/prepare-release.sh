@@ -2,8 +2,8 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 #
-# Sets a tag's version in the chart, the docs and the samples. Run it with make prepare-release, which also updates the
-# generated files. See docs/contributing/releasing.md.
+# Sets a tag's version in the chart, the Python package, the docs and the samples. Run it with make prepare-release,
+# which also updates the generated files. See docs/contributing/releasing.md.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -64,9 +64,23 @@ set_version() {
 		fail "no file has a version after '$1': update hack/prepare-release.sh"
 }
 
+set_python_version() {
+	sed -i "s/^version = .*/version = \"$(hack/python-version.sh "$version")\"/" sdk/python/pyproject.toml
+}
+
+# Before the first release, the Git URLs of the Python package name no tag. The changelog's sections keep theirs.
+pin_python_urls() {
+	local url="(/delegation-operator(\.git)?)(@v$any_version)?#subdirectory=sdk/python"
+
+	git grep -lzE -e "$url" -- '*.md' ':!CHANGELOG.md' | xargs -0 sed -i -E "s,$url,\1@$tag#subdirectory=sdk/python,g" ||
+		fail "no page has the Git URL of the Python package: update hack/prepare-release.sh"
+}
+
 check_tag
 switch_to_published_image
 remove_changelog_notice
+set_python_version
+pin_python_urls
 
 set_version '^(version|appVersion): ' charts/delegation-operator/Chart.yaml
 set_version '/delegation-operator/manager:' .

@@ -13,8 +13,8 @@ import (
 // These names are longer than ours, and sort after the other imports and requirements from GitHub.
 const rename = "make rename DOMAIN=workflows.some-long-company-name.example ORG=zz-some-long-organization-name"
 
-// copyCheckout copies what Git doesn't ignore, and links the control plane and the tools. It leaves out the tools from
-// hack/tools, because renaming their modules makes them out of date.
+// copyCheckout copies what Git doesn't ignore, and links the control plane, Python and the tools. It leaves out the
+// tools from hack/tools, because renaming their modules makes them out of date.
 const copyCheckout = `
 git -C "$ROOT" ls-files -z --cached --others --exclude-standard | tar -C "$ROOT" --null --files-from - --ignore-failed-read -c | tar -x
 git init --quiet
@@ -25,7 +25,7 @@ git add --all
 git commit --quiet --message Copy
 
 mkdir -p bin/tools
-ln -s "$ROOT/bin/k8s" bin/
+ln -s "$ROOT"/bin/{k8s,conda-forge-python} bin/
 ln -s "$ROOT"/bin/tools/{.pin-*,*} bin/tools/
 rm -f bin/tools/{controller-gen,crd-ref-docs}
 `
@@ -79,7 +79,8 @@ func TestPreparedCopy(t *testing.T) {
 
 		run(t, "make prepare-release TAG="+tag)
 
-		found := run(t, "git grep -nF "+candidate[1:]+" -- ':!docs/contributing/releasing.md' || true")
+		pythonCandidate := tag[1:] + "rc1"
+		found := run(t, "git grep -nF -e "+candidate[1:]+" -e "+pythonCandidate+" -- ':!docs/contributing/releasing.md' || true")
 		assert.Equal(t, "the lines with the candidate's version", found, "")
 	})
 

@@ -16,6 +16,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
@@ -66,6 +67,7 @@ func TestRelease(t *testing.T) {
 
 	r.publish()
 	r.checkFiles()
+	r.checkWheel()
 	for architecture := range strings.FieldsSeq(os.Getenv("ARCHITECTURES")) {
 		r.checkImage(architecture)
 	}
@@ -172,6 +174,18 @@ func (r *rehearsal) checkFiles() {
 		publicRegistry+"/delegation-operator/manager:"+r.version)
 }
 
+// checkWheel installs the wheel that the release notes name, without its dependencies.
+func (r *rehearsal) checkWheel() {
+	wheel := path.Base(strings.Trim(readCommands(r.t, "dist/notes.md", "Install")[1], "'\n"))
+	r.expect("grep -cF "+wheel+" checksums.txt", "1")
+
+	r.run(`uv venv --quiet --python "$ROOT/bin/conda-forge-python/bin/python3" venv
+		uv pip install --quiet --python venv --offline --no-deps ` + wheel + `
+		ls venv/lib/python*/site-packages/delegation_agent/{py.typed,client/__init__.py}`)
+	r.expect(`venv/bin/python -c 'from importlib.metadata import version; print(version("delegation-agent"))'`,
+		strings.Replace(r.version, "-rc.", "rc", 1))
+}
+
 func (r *rehearsal) checkImage(architecture string) {
 	container := r.run("buildah from --pull-always --arch " + architecture + " $REGISTRY/delegation-operator/manager:$VERSION")
 
@@ -236,10 +250,10 @@ func (r *rehearsal) prepareKrew() {
 	t.Setenv("KREW_DEFAULT_INDEX_URI", os.DevNull)
 	t.Setenv("KREW_NO_UPGRADE_CHECK", "1")
 
-	path := filepath.Join(r.dir, "delegation.yaml")
-	manifest, err := os.ReadFile(path)
+	file := filepath.Join(r.dir, "delegation.yaml")
+	manifest, err := os.ReadFile(file)
 	must(t, err)
-	must(t, os.WriteFile(path, []byte(r.localize(string(manifest))), 0o600))
+	must(t, os.WriteFile(file, []byte(r.localize(string(manifest))), 0o600))
 }
 
 // startPod does the kubelet's work: it pulls the Deployment's image and runs it with the ServiceAccount's token.
