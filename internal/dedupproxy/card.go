@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
@@ -40,7 +41,7 @@ func (c *call) serveCard(ctx context.Context) (*response, error) {
 		return resp, nil
 	}
 
-	return c.rewriteCardResponse(resp)
+	return c.rewriteCardResponse(ctx, resp)
 }
 
 // fetchPossibleCard forwards a GET. A card can be served at any path, so the proxy recognizes it by its content.
@@ -63,7 +64,8 @@ func (c *call) fetchPossibleCard(out *http.Request) (*http.Response, error) {
 	}
 	_ = resp.Body.Close()
 
-	card, err := c.rewriteCardResponse(&response{status: resp.StatusCode, header: resp.Header, body: head})
+	original := &response{status: resp.StatusCode, header: resp.Header, body: head}
+	card, err := c.rewriteCardResponse(out.Context(), original)
 	if err != nil {
 		return nil, err
 	}
@@ -98,9 +100,15 @@ func looksLikeCard(text string) bool {
 }
 
 // rewriteCardResponse rewrites the card in a successful response, and adjusts the headers to match.
-func (c *call) rewriteCardResponse(resp *response) (*response, error) {
+func (c *call) rewriteCardResponse(ctx context.Context, resp *response) (*response, error) {
+	extension, err := c.Table.Extension(ctx)
+	if err != nil {
+		c.log().Error("The deduplication table failed", "error", err)
+		return nil, errStoreID
+	}
+
 	original := c.unwrapResult(resp)
-	card, err := c.rewriteCard(original)
+	card, err := c.rewriteCard(original, extension)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +138,7 @@ func (c *call) rewriteCardResponse(resp *response) (*response, error) {
 }
 
 // rewriteCard points a card at the proxy, advertises deduplication, and removes the signatures that this invalidates.
-func (c *call) rewriteCard(original string) (string, error) {
+func (c *call) rewriteCard(original string, extension a2a.AgentExtension) (string, error) {
 	release := c.memory.acquireParser(len(original))
 	defer release()
 
@@ -156,7 +164,7 @@ func (c *call) rewriteCard(original string) (string, error) {
 	delete(card, "signatures")
 	c.logOmissions(omitted)
 
-	c.advertiseDeduplication(card)
+	advertiseDeduplication(card, extension)
 	return marshal(card), nil
 }
 
@@ -187,7 +195,7 @@ func decodeCard(text string) (object, error) {
 }
 
 // advertiseDeduplication adds the proxy's extension to a card, replacing the agent's own declaration of it.
-func (p *Proxy) advertiseDeduplication(card object) {
+func advertiseDeduplication(card object, own a2a.AgentExtension) {
 	capabilities, ok := card["capabilities"].(object)
 	if !ok {
 		capabilities = object{}
@@ -195,11 +203,35 @@ func (p *Proxy) advertiseDeduplication(card object) {
 	}
 
 	extensions, _ := capabilities["extensions"].([]any)
-	extensions = slices.DeleteFunc(extensions, func(value any) bool {
-		extension, _ := value.(object)
-		return extension["uri"] == dedup.ExtensionURI
-	})
-	capabilities["extensions"] = append(extensions, p.Table.Extension())
+	if agentID := declaredStoreID(extensions); agentID != "" {
+		ownID, _ := own.Params[dedup.StoreIDParam].(string)
+		own.Params[dedup.StoreIDParam] = joinStoreIDs(ownID, agentID)
+	}
+
+	capabilities["extensions"] = append(slices.DeleteFunc(extensions, isDeduplication), own)
+}
+
+func isDeduplication(extension any) bool {
+	entry, _ := extension.(object)
+	return entry["uri"] == dedup.ExtensionURI
+}
+
+// declaredStoreID returns the id of the store that a card's extensions name, or "".
+func declaredStoreID(extensions []any) string {
+	i := slices.IndexFunc(extensions, isDeduplication)
+	if i < 0 {
+		return ""
+	}
+
+	params, _ := extensions[i].(object)["params"].(object)
+	id, _ := params[dedup.StoreIDParam].(string)
+	return id
+}
+
+// joinStoreIDs returns an id that changes if either store is lost. The proxy's table isn't enough, because replays and
+// lookups are answered from the agent's tasks.
+func joinStoreIDs(proxyID, agentID string) string {
+	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(proxyID+"/"+agentID)))
 }
 
 func (p *Proxy) logOmissions(omitted []string) {

@@ -4,6 +4,8 @@
 package dedupproxy_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/agentclient"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/dedupproxy"
+	"github.com/delegation-dev/delegation-operator/pkg/idempotency/dedup"
 )
 
 // signedCard belongs to an agent at http://HOST/agent. The proxy serves only some of its interfaces.
@@ -77,6 +80,63 @@ func TestCardDescribesProxy(t *testing.T) {
 			card.wantField(t, "capabilities.extensions.0.uri", "other")
 		})
 	}
+}
+
+func TestCardNamesTheStores(t *testing.T) {
+	// readID returns the id in the card of a proxy whose agent has a card with these parameters.
+	readID := func(t *testing.T, store dedup.Store, agentParams string) string {
+		t.Helper()
+
+		agent := startCardAgent(t, cardPath, `{"supportedInterfaces":[{"url":"http://HOST/a2a","protocolBinding":"JSONRPC"}],`+
+			`"capabilities":{"extensions":[7,{"uri":"`+dedup.ExtensionURI+`","params":`+agentParams+`}]}}`)
+		proxy := startProxy(t, agent, func(c *dedupproxy.Config) { c.Table.Store = store })
+
+		card := get(t, proxy+cardPath)
+		card.wantAnyValue(t, "capabilities.extensions.1.params.storeId")
+		return card.field("capabilities.extensions.1.params.storeId")
+	}
+
+	tests := map[string]struct {
+		losesTable  bool
+		agentBefore string
+		agentAfter  string
+		wantChange  bool
+	}{
+		"the id stays with the table":      {agentBefore: `null`, agentAfter: `null`},
+		"the id stays with both stores":    {agentBefore: `{"storeId":"a"}`, agentAfter: `{"storeId":"a"}`},
+		"a new table changes the id":       {losesTable: true, agentBefore: `{}`, agentAfter: `{}`, wantChange: true},
+		"the agent's id doesn't hide that": {losesTable: true, agentBefore: `{"storeId":"a"}`, agentAfter: `{"storeId":"a"}`, wantChange: true},
+		"the agent's new store changes it": {agentBefore: `{"storeId":"a"}`, agentAfter: `{"storeId":"b"}`, wantChange: true},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			store := dedup.NewMemory()
+			before := readID(t, store, tc.agentBefore)
+			if tc.losesTable {
+				store = dedup.NewMemory()
+			}
+
+			after := readID(t, store, tc.agentAfter)
+
+			if changed := after != before; changed != tc.wantChange {
+				t.Errorf("the ids are %s and %s, want a change: %t", before, after, tc.wantChange)
+			}
+		})
+	}
+}
+
+func TestCardIsUnavailableWithoutTheStore(t *testing.T) {
+	proxy := startProxy(t, startSignedCardAgent(t), func(c *dedupproxy.Config) { c.Table.Store = unreadableStore{} })
+
+	for _, path := range []string{cardPath, "/another-card.json"} {
+		get(t, proxy+path).wantStatus(t, http.StatusServiceUnavailable)
+	}
+}
+
+type unreadableStore struct{ dedup.Store }
+
+func (unreadableStore) ID(context.Context) (string, error) {
+	return "", errors.New("the database is down")
 }
 
 func TestConditionalRequestForCard(t *testing.T) {

@@ -116,6 +116,8 @@ var (
 var (
 	errStore = unavailable(http.StatusServiceUnavailable,
 		"the deduplication table is unavailable: send the same message again later")
+	errStoreID = unavailable(http.StatusServiceUnavailable,
+		"the deduplication table is unavailable, so the card can't name it: ask again later")
 	errTenant = unavailable(http.StatusServiceUnavailable,
 		"the proxy needs the agent card, or --rest-path, to find the tenant: send the same message again later")
 	errBusy = unavailable(http.StatusServiceUnavailable,

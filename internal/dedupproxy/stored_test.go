@@ -43,3 +43,7 @@ func TestStoredKeys(t *testing.T) {
 		})
 	}
 }
+
+func TestStoredIDOfBothStores(t *testing.T) {
+	assert.Stored(t, "the id", joinStoreIDs("PROXY", "agent"), "d620f78a42fa51d465eb5a713ca67c49")
+}

@@ -18,7 +18,6 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime/debug"
-	"slices"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2asrv"
@@ -36,11 +35,11 @@ type Agent struct {
 	delay   *resumeDelay
 }
 
-// New returns an agent that deduplicates messages. It creates or upgrades its tables in config.DB. After
-// [Config.ResumeDelay], it resumes the tasks that the previous process didn't finish, unless they were canceled.
+// New returns an agent that deduplicates messages. It creates or upgrades its tables in config.DB. It fails the
+// tasks that the previous process didn't finish, unless [Config.Resume] or [Config.DisableResume] is set.
 //
 // ctx must live until the agent shuts down. Until it is canceled, the agent deletes expired rows in the background.
-// Afterwards, a failing task is left unfinished and resumes at the next startup, unless [Config.DisableResume] is set.
+// With [Config.Resume], a task that fails afterwards is left unfinished, and resumes at the next startup.
 func New(ctx context.Context, config Config) (*Agent, error) {
 	agent, err := newAgent(ctx, config)
 	if err != nil {
@@ -60,6 +59,7 @@ func (a *Agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (a *Agent) RequestHandler() a2asrv.RequestHandler { return a.handler }
 
 // Card returns the card that the agent serves, including the deduplication extension. It must not be modified.
+// It names the store as of the call of [New], whereas ServeHTTP also notices a database that was emptied since.
 func (a *Agent) Card() *a2a.AgentCard { return a.card }
 
 func newAgent(ctx context.Context, config Config) (*Agent, error) {
@@ -87,16 +87,25 @@ func newAgent(ctx context.Context, config Config) (*Agent, error) {
 	}
 	sdk.Interceptors = nil
 
-	card := withExtension(*config.Card, stores.table.Extension())
-	mux, err := newMux(card, handler)
+	cards := cardSource{base: *config.Card, table: stores.table}
+	card, err := cards.current(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	if !config.DisableResume {
-		if err := resumeTasks(ctx, sdk, stores.tasks, delay, config.Logger); err != nil {
-			return nil, err
-		}
+	mux, err := newMux(cards, handler)
+	if err != nil {
+		return nil, err
+	}
+
+	switch {
+	case config.Resume:
+		err = resumeTasks(ctx, sdk, stores.tasks, delay, config.Logger)
+	case !config.DisableResume:
+		err = failInterruptedTasks(ctx, stores.tasks, config.Logger)
+	}
+	if err != nil {
+		return nil, err
 	}
 
 	go stores.table.Sweep(ctx)
@@ -143,7 +152,7 @@ func openStores(ctx context.Context, config Config) (*agentStores, error) {
 // newSDKHandler returns the handler that runs the executor. It doesn't deduplicate.
 func newSDKHandler(ctx context.Context, config Config, stores *agentStores) (*a2asrv.InterceptedHandler, error) {
 	tasks := stores.table.Track(stores.tasks)
-	if !config.DisableResume {
+	if config.Resume {
 		tasks = resumableTasks{
 			Store:        tasks,
 			shuttingDown: func() bool { return ctx.Err() != nil },
@@ -173,13 +182,4 @@ func withPanicLogging(logger *slog.Logger) a2asrv.RequestHandlerOption {
 		cmp.Or(logger, slog.Default()).Error("an execution panicked", "panic", value, "stack", string(debug.Stack()))
 		return a2a.ErrInternalError
 	})
-}
-
-// withExtension returns a copy of card that declares extension, replacing any entry with the same URI.
-func withExtension(card a2a.AgentCard, extension a2a.AgentExtension) *a2a.AgentCard {
-	others := slices.DeleteFunc(slices.Clone(card.Capabilities.Extensions), func(e a2a.AgentExtension) bool {
-		return e.URI == extension.URI
-	})
-	card.Capabilities.Extensions = append(others, extension)
-	return &card
 }

@@ -56,15 +56,20 @@ type Config struct {
 	// died. The default is 15 seconds.
 	Lease time.Duration
 
+	// Resume makes New run Executor again for each task that a crash or a shutdown has interrupted. Set it only if
+	// every side effect is in a [Step], and the API that the step calls honors its idempotency key.
+	// By default, New fails those tasks, because some of their work may be done.
+	Resume bool
+
 	// ResumeDelay is how long the agent serves requests before it resumes the interrupted tasks, so that a client can
 	// cancel a task that it gave up during the outage. The default is [DefaultResumeDelay].
 	// The delay starts at the first request, which shows that the agent is reachable. An agent that gets no request
-	// starts it after four times that duration.
+	// starts it after four times that duration. It has no effect without Resume.
 	ResumeDelay time.Duration
 
-	// DisableResume prevents New from resuming interrupted tasks, which then stay unfinished until a client cancels
-	// them. Set it if Executor has side effects outside [Step]. Also set it if several processes share DB, because New
-	// can't distinguish an interrupted task from one that another process is running.
+	// DisableResume makes New neither resume nor fail interrupted tasks, which then stay unfinished until a client
+	// cancels them. Set it if several processes share DB, because New can't distinguish an interrupted task from one
+	// that another process is running. It can't be combined with Resume.
 	DisableResume bool
 
 	// Logger receives the SDK's logs, and errors that aren't returned to any client. If it is nil, the SDK's logs and
@@ -87,6 +92,10 @@ func (c Config) validate() error {
 	hasRequiredFields := c.DB != nil && c.Executor != nil && c.Card != nil && c.Principal != nil
 	if !hasRequiredFields {
 		return errors.New("the DB, Executor, Card and Principal fields are required")
+	}
+
+	if c.Resume && c.DisableResume {
+		return errors.New("the Resume and DisableResume fields contradict each other: set at most one")
 	}
 
 	if min(c.Retention, c.TaskRetention, c.Lease, c.ResumeDelay) < 0 {

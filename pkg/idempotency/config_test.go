@@ -28,6 +28,13 @@ func TestNewRefusesAnUnsafeConfig(t *testing.T) {
 			given:     func(c *idempotency.Config) { c.ResumeDelay = -1 },
 			wantError: "negative",
 		},
+		"both Resume and DisableResume": {
+			given: func(c *idempotency.Config) {
+				c.Resume = true
+				c.DisableResume = true
+			},
+			wantError: "at most one",
+		},
 		"a retention without a unit": {
 			given:     func(c *idempotency.Config) { c.Retention = 72 },
 			wantError: "one second",

@@ -68,7 +68,7 @@ func TestTaskThatIsCanceledDuringTheDelayDoesNotResume(t *testing.T) {
 func restartWithDefaultDelay(t *testing.T) (*idempotency.Agent, *atomic.Int32) {
 	t.Helper()
 
-	config := newConfig(t)
+	config := newResumingConfig(t)
 	interruptTasks(t, config, "ann")
 
 	runs := new(atomic.Int32)

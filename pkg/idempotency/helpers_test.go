@@ -33,15 +33,24 @@ func newConfig(t *testing.T) idempotency.Config {
 	t.Cleanup(func() { _ = db.Close() })
 
 	return idempotency.Config{
-		DB:          db,
-		Card:        &a2a.AgentCard{},
-		ResumeDelay: time.Millisecond,
-		Principal:   idempotency.AuthenticatedUser,
-		Options:     []a2asrv.RequestHandlerOption{a2asrv.WithCallInterceptors(authenticator{})},
+		DB:        db,
+		Card:      &a2a.AgentCard{},
+		Principal: idempotency.AuthenticatedUser,
+		Options:   []a2asrv.RequestHandlerOption{a2asrv.WithCallInterceptors(authenticator{})},
 		Executor: newExecutor(func(_ context.Context, _ *a2asrv.ExecutorContext, yield yieldFunc) {
 			yield(a2a.NewMessage(a2a.MessageRoleAgent, a2a.NewTextPart("done")), nil)
 		}),
 	}
+}
+
+// newResumingConfig is like newConfig, but resumes interrupted tasks almost at once.
+func newResumingConfig(t *testing.T) idempotency.Config {
+	t.Helper()
+
+	config := newConfig(t)
+	config.Resume = true
+	config.ResumeDelay = time.Millisecond
+	return config
 }
 
 // startAgent starts an agent. Starting another one on the same database simulates a restart after a crash.

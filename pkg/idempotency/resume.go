@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -42,11 +41,9 @@ func resumeTasks(
 ) error {
 	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 
-	interrupted, err := tasks.All(ctx, a2a.TaskStateSubmitted, a2a.TaskStateWorking)
-	if errors.Is(err, sqltasks.ErrUndecodable) {
-		logger.Warn("can't resume some tasks", "error", err)
-	} else if err != nil {
-		return fmt.Errorf("list interrupted tasks: %w", err)
+	interrupted, err := listInterruptedTasks(ctx, tasks, logger)
+	if err != nil {
+		return err
 	}
 
 	for _, stored := range interrupted {

@@ -16,7 +16,7 @@ import (
 )
 
 func TestNewResumesATaskAsItsOwnerAndLaterDeletesIt(t *testing.T) {
-	config := newConfig(t)
+	config := newResumingConfig(t)
 	payWith := func(ctx context.Context, receipt string) (string, error) {
 		return idempotency.Step(ctx, "pay", 1, func(context.Context, string, int) (string, error) { return receipt, nil })
 	}
@@ -56,7 +56,7 @@ func TestNewResumesATaskAsItsOwnerAndLaterDeletesIt(t *testing.T) {
 }
 
 func TestNewResumesATaskWhoseExecutorStoppedForAShutdown(t *testing.T) {
-	config := newConfig(t)
+	config := newResumingConfig(t)
 	lifetime, shutDown := context.WithCancel(t.Context())
 	defer shutDown()
 
@@ -76,7 +76,7 @@ func TestNewResumesATaskWhoseExecutorStoppedForAShutdown(t *testing.T) {
 }
 
 func TestNewSkipsATaskThatItCannotDecode(t *testing.T) {
-	config := newConfig(t)
+	config := newResumingConfig(t)
 	interruptTasks(t, config, "ann", "bob")
 	corruptTasksOf(t, config, "ann")
 
@@ -86,7 +86,7 @@ func TestNewSkipsATaskThatItCannotDecode(t *testing.T) {
 }
 
 func TestNewResumesAFirstMessageWithoutAStoredTask(t *testing.T) {
-	config := newConfig(t)
+	config := newResumingConfig(t)
 	interruptTasks(t, config, "ann")
 	calls := make(chan a2asrv.ExecutorContext, 1)
 	config.Executor = newExecutor(func(_ context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
@@ -108,7 +108,7 @@ func TestNewResumesAFirstMessageWithoutAStoredTask(t *testing.T) {
 }
 
 func TestNewResumesAReplyWithTheWorkingTask(t *testing.T) {
-	config := newConfig(t)
+	config := newResumingConfig(t)
 	replies := make(chan *a2asrv.ExecutorContext, 2)
 	config.Executor = newExecutor(func(_ context.Context, call *a2asrv.ExecutorContext, yield yieldFunc) {
 		if call.Message.ID == firstMessageID {
@@ -135,7 +135,7 @@ func TestNewResumesAReplyWithTheWorkingTask(t *testing.T) {
 
 func TestNewResumesMoreTasksThanMayRunConcurrently(t *testing.T) {
 	users := []string{"ann", "bob", "eve"}
-	config := newConfig(t)
+	config := newResumingConfig(t)
 	interruptTasks(t, config, users...)
 
 	// One task may run at a time, and the first one runs until every task has tried to start.

@@ -17,10 +17,10 @@ import (
 )
 
 // newMux returns the routes for the agent card and its HTTP interfaces.
-func newMux(card *a2a.AgentCard, handler a2asrv.RequestHandler) (*http.ServeMux, error) {
+func newMux(cards cardSource, handler a2asrv.RequestHandler) (*http.ServeMux, error) {
 	// Collect the routes first: interfaces can share a path, and ServeMux panics on a duplicate pattern.
-	routes := map[string]http.Handler{a2asrv.WellKnownAgentCardPath: a2asrv.NewStaticAgentCardHandler(card)}
-	for _, endpoint := range card.SupportedInterfaces {
+	routes := map[string]http.Handler{a2asrv.WellKnownAgentCardPath: cards}
+	for _, endpoint := range cards.base.SupportedInterfaces {
 		if !isServed(endpoint) {
 			continue
 		}

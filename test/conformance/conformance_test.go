@@ -40,6 +40,7 @@ func TestConformance(t *testing.T) {
 	card := fetchCard(t, url)
 
 	t.Run("card declares the extension", func(t *testing.T) { checkExtension(t, card) })
+	t.Run("store keeps its id", func(t *testing.T) { checkStoreID(t, card, url) })
 
 	endpoints := checkableEndpoints(card)
 	if len(endpoints) == 0 {
@@ -62,12 +63,11 @@ func TestConformance(t *testing.T) {
 }
 
 func checkExtension(t *testing.T, card *a2a.AgentCard) {
-	i := slices.IndexFunc(card.Capabilities.Extensions, func(e a2a.AgentExtension) bool { return e.URI == dedup.ExtensionURI })
-	if i < 0 {
+	extension := findExtension(card)
+	if extension.URI == "" {
 		t.Fatalf("capabilities.extensions lacks %s", dedup.ExtensionURI)
 	}
 
-	extension := card.Capabilities.Extensions[i]
 	if extension.Required {
 		t.Error("the extension must not be required")
 	}
@@ -80,6 +80,38 @@ func checkExtension(t *testing.T, card *a2a.AgentCard) {
 	if err != nil || retention <= 0 {
 		t.Errorf("params.retention is %v; want a positive duration such as 72h", value)
 	}
+}
+
+// checkStoreID reads the card several times, so that replicas with separate stores are likely to show.
+func checkStoreID(t *testing.T, card *a2a.AgentCard, url string) {
+	const (
+		reads     = 8
+		maxLength = 128
+	)
+
+	value, declared := findExtension(card).Params[dedup.StoreIDParam]
+	if !declared {
+		t.Skip("the card names no store, so a client can't notice its loss")
+	}
+	id, _ := value.(string)
+	if id == "" || len(id) > maxLength {
+		t.Fatalf("params.storeId is %#v; want a string of 1 to %d bytes", value, maxLength)
+	}
+
+	for range reads {
+		if again := findExtension(fetchCard(t, url)).Params[dedup.StoreIDParam]; again != id {
+			t.Fatalf("params.storeId is %q, and then %#v; want the same id for as long as the store exists", id, again)
+		}
+	}
+}
+
+// findExtension returns the card's entry for deduplication, or the zero value.
+func findExtension(card *a2a.AgentCard) a2a.AgentExtension {
+	i := slices.IndexFunc(card.Capabilities.Extensions, func(e a2a.AgentExtension) bool { return e.URI == dedup.ExtensionURI })
+	if i < 0 {
+		return a2a.AgentExtension{}
+	}
+	return card.Capabilities.Extensions[i]
 }
 
 // checkableEndpoints returns the card's JSON-RPC and HTTP+JSON interfaces of A2A 1.0.

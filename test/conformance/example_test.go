@@ -43,7 +43,7 @@ func TestExampleMakesOneTaskOf64CopiesDespiteKill(t *testing.T) {
 
 	tests := map[string]killPoint{
 		"between claim and plan": {
-			afterRowIn:   "a2a_dedup_messages",
+			afterRowIn:   "a2a_dedup_messages WHERE message_id = 'm'",
 			blockedWrite: "UPDATE OF planned_task ON a2a_dedup_messages",
 			wantOrders:   1,
 		},
@@ -149,9 +149,17 @@ func TestBrokenAgentsFailTheirChecks(t *testing.T) {
 		"agent that mixes up callers": {
 			agent: func() (a2asrv.RequestHandler, []a2a.AgentExtension) {
 				table := &dedup.Table{Store: dedup.NewMemory()}
-				return dedup.Handler(newPlainHandler(), table, dedup.SingleCaller), []a2a.AgentExtension{table.Extension()}
+				return dedup.Handler(newPlainHandler(), table, dedup.SingleCaller), []a2a.AgentExtension{{URI: dedup.ExtensionURI}}
 			},
 			wantFailed: []string{"another_caller"},
+		},
+		"agent with an empty storeId that also mixes up callers": {
+			agent: func() (a2asrv.RequestHandler, []a2a.AgentExtension) {
+				table := &dedup.Table{Store: dedup.NewMemory()}
+				extension := a2a.AgentExtension{URI: dedup.ExtensionURI, Params: map[string]any{dedup.StoreIDParam: ""}}
+				return dedup.Handler(newPlainHandler(), table, dedup.SingleCaller), []a2a.AgentExtension{extension}
+			},
+			wantFailed: []string{"store_keeps", "another_caller"},
 		},
 	}
 	for name, tc := range tests {

@@ -58,7 +58,7 @@ func startExample(t *testing.T, dir string) *example {
 	defer func() { _ = log.Close() }()
 	earlierStarts := len(searchLog(t, dir, "listening on"))
 
-	agent := &example{cmd: exec.Command(filepath.Join(binDir, "agent"), "-listen=127.0.0.1:0", "-resume-delay=10ms")}
+	agent := &example{cmd: exec.Command(filepath.Join(binDir, "agent"), "-listen=127.0.0.1:0", "-resume", "-resume-delay=10ms")}
 	agent.cmd.Dir = dir
 	agent.cmd.Stdout = log
 	agent.cmd.Stderr = log

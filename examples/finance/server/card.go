@@ -8,7 +8,9 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -20,7 +22,18 @@ import (
 // cardHandler advertises the host that the client used, which works behind both a Service and a port forward.
 func cardHandler(config Config, table *dedup.Table) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		body, _ := json.Marshal(newCard(config, table, "http://"+r.Host)) // a card can always be encoded
+		card := newCard(config, "http://"+r.Host)
+		if config.Dedup {
+			extension, err := table.Extension(r.Context())
+			if err != nil {
+				slog.WarnContext(r.Context(), "can't serve the agent card", "error", err)
+				http.Error(w, "the agent's database is unavailable", http.StatusServiceUnavailable)
+				return
+			}
+			card.Capabilities.Extensions = slices.Insert(card.Capabilities.Extensions, 0, extension)
+		}
+
+		body, _ := json.Marshal(card) // a card can always be encoded
 
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Access-Control-Allow-Origin", "*")
@@ -30,7 +43,8 @@ func cardHandler(config Config, table *dedup.Table) http.HandlerFunc {
 	}
 }
 
-func newCard(config Config, table *dedup.Table, baseURL string) *a2a.AgentCard {
+// newCard returns the card without the deduplication extension, which has to be read from the store.
+func newCard(config Config, baseURL string) *a2a.AgentCard {
 	card := &a2a.AgentCard{
 		Name:        "Finance agent",
 		Description: "Reconciles a month's ledger with the bank statement of the same month.",
@@ -52,9 +66,6 @@ func newCard(config Config, table *dedup.Table, baseURL string) *a2a.AgentCard {
 		}},
 	}
 
-	if config.Dedup {
-		card.Capabilities.Extensions = []a2a.AgentExtension{table.Extension()}
-	}
 	if config.History {
 		// Postings are the only side effects, and toolLog stores each call in the history before it runs.
 		reportedWork := a2a.AgentExtension{URI: v1alpha1.ReportedWorkExtensionURI}

@@ -147,7 +147,7 @@ func (s *Server) withMiddleware(handler a2asrv.RequestHandler, tasks *watchedTas
 		handler = dedup.Handler(handler, s.table, principal)
 	}
 
-	capabilities := newCard(s.config, s.table, "").Capabilities
+	capabilities := newCard(s.config, "").Capabilities
 	enforcer, err := a2asrv.NewAgentCardEnforcer(&a2a.AgentCard{Capabilities: capabilities})
 	if err != nil {
 		return nil, err

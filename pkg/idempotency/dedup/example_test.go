@@ -43,9 +43,16 @@ func ExampleHandler() {
 func ExampleTable_Extension() {
 	table := &dedup.Table{Store: dedup.NewMemory()}
 	var card a2a.AgentCard
-	card.Capabilities.Extensions = append(card.Capabilities.Extensions, table.Extension())
-	fmt.Println(card.Capabilities.Extensions[0].Params)
-	// Output: map[retention:72h]
+
+	extension, err := table.Extension(context.Background())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	card.Capabilities.Extensions = append(card.Capabilities.Extensions, extension)
+
+	fmt.Println(extension.Params["retention"])
+	// Output: 72h
 }
 
 // A server that doesn't use the SDK's handler claims and binds each message.

@@ -4,6 +4,7 @@
 package dedup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -17,14 +18,27 @@ import (
 // docs/extension.md.
 const ExtensionURI = "https://a2a.delegation.dev/extensions/message-deduplication/v1"
 
-// Extension returns the entry to add to capabilities.extensions in the agent card.
-func (t *Table) Extension() a2a.AgentExtension {
+// StoreIDParam is the parameter of the extension that holds [Store.ID].
+const StoreIDParam = "storeId"
+
+// Extension returns the entry to add to capabilities.extensions in the agent card, or an error if the store can't be
+// read. The entry names the store, so call it for each request for the card: a client that sees another id stops its
+// replays.
+func (t *Table) Extension(ctx context.Context) (a2a.AgentExtension, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+
+	id, err := t.Store.ID(ctx)
+	if err != nil {
+		return a2a.AgentExtension{}, fmt.Errorf("dedup: read the store's id: %w", err)
+	}
+
 	retention := strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(t.retention().String())
 	return a2a.AgentExtension{
 		URI:         ExtensionURI,
 		Description: "A repeated messageId with the same body returns the first copy's task and executes nothing.",
-		Params:      map[string]any{"retention": retention},
-	}
+		Params:      map[string]any{"retention": retention, StoreIDParam: id},
+	}, nil
 }
 
 // Errors for a copy of a message that is neither executed nor replayed. Clients distinguish them with [Reason].

@@ -7,19 +7,24 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"sync"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 )
 
-// NewMemory returns an in-memory store. Its rows are lost when the process exits.
-func NewMemory() Store { return &memoryStore{rows: map[Key]*memoryRow{}} }
+// NewMemory returns an in-memory store. Its rows are lost when the process exits, so each store has a new id.
+func NewMemory() Store { return &memoryStore{id: rand.Text(), rows: map[Key]*memoryRow{}} }
 
 type memoryStore struct {
+	id string
+
 	mu   sync.Mutex
 	rows map[Key]*memoryRow
 }
+
+func (m *memoryStore) ID(context.Context) (string, error) { return m.id, nil }
 
 func (m *memoryStore) Claim(_ context.Context, claim Claim) (Row, error) {
 	m.mu.Lock()

@@ -5,10 +5,12 @@ package dedup
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"database/sql"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
@@ -33,6 +35,10 @@ CREATE TABLE IF NOT EXISTS a2a_dedup_messages (
 );
 CREATE INDEX IF NOT EXISTS a2a_dedup_messages_expiry ON a2a_dedup_messages (expiry)`
 
+// idRow is the primary key and the digest of the row whose owner column holds the store's id. That row is in the table
+// of the messages, so that it is lost with them. It never expires, and its key is shorter than that of any message.
+const idRow = "store-id"
+
 // rowColumns are the columns that scanRow reads.
 const rowColumns = "digest, owner, is_takeover, planned_task, task_id, message, error"
 
@@ -48,6 +54,31 @@ func NewSQL(ctx context.Context, db *sql.DB) (Store, error) {
 }
 
 type sqlStore struct{ db *dialect.DB }
+
+// ID reads the id each time, because the database may be emptied or replaced while this process runs.
+func (s sqlStore) ID(ctx context.Context) (string, error) {
+	id, err := s.readID(ctx)
+	if !errors.Is(err, sql.ErrNoRows) {
+		return id, err
+	}
+
+	const insert = `
+		INSERT INTO a2a_dedup_messages (id, principal, message_id, digest, owner, lease_end, expiry)
+		VALUES ($1, '', '', $2, $3, $4, $4) ON CONFLICT DO NOTHING`
+	_, insertErr := s.db.Exec(ctx, insert, []byte(idRow), idRow, rand.Text(), int64(math.MaxInt64))
+
+	// If another replica was faster, its id counts. Under serializable isolation, that also fails the insert.
+	id, err = s.readID(ctx)
+	if err != nil {
+		return "", errors.Join(insertErr, err)
+	}
+	return id, nil
+}
+
+func (s sqlStore) readID(ctx context.Context) (id string, err error) {
+	err = s.db.QueryRow(ctx, `SELECT owner FROM a2a_dedup_messages WHERE id = $1`, []byte(idRow)).Scan(&id)
+	return id, err
+}
 
 func (s sqlStore) Claim(ctx context.Context, claim Claim) (Row, error) {
 	const query = `SELECT ` + rowColumns + ` FROM a2a_dedup_messages WHERE id = $1`

@@ -15,6 +15,9 @@ import (
 // Store holds the rows of a [Table]. Each method must be one atomic, conditional write: a read followed by a write
 // would admit two copies. Test an implementation with storetest.Dedup.
 type Store interface {
+	// ID returns a random id of at most 128 bytes, which is the same for every process that shares the rows. It must
+	// change if the rows are lost, because clients then have to stop their replays.
+	ID(ctx context.Context) (string, error)
 	// Claim inserts a row if the key has none or its row has expired. It takes over an open row with the same digest
 	// whose lease has expired, and preserves its PlannedTask. It always returns the resulting row.
 	Claim(ctx context.Context, claim Claim) (Row, error)

@@ -14,6 +14,11 @@ func TestStoredRowKey(t *testing.T) {
 	wantStored(t, "the key", hex.EncodeToString(key), "708251073f4b3c52595f67bf3a3875253e08a0634ac365f263926466af1f28c4")
 }
 
+func TestStoredNamesOfTheStoreID(t *testing.T) {
+	wantStored(t, "the key of the row", idRow, "store-id")
+	wantStored(t, "the card's parameter", StoreIDParam, "storeId")
+}
+
 func TestStoredDigest(t *testing.T) {
 	digest, err := DigestJSON([]byte(`{"messageId": "order-17", "taskId": "t-2", "contextId": "c-1", "referenceTaskIds": ["t-1"],
 		"metadata": {"a": 1}, "parts": [{"text": "<pay> €", "filename": ""}, {"data": {"to": null, "sum": 1.10}, "metadata": {"n": 1}},

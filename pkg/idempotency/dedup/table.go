@@ -36,7 +36,7 @@ const (
 )
 
 const (
-	// storeTimeout bounds each write to the store.
+	// storeTimeout bounds each call of the store.
 	storeTimeout = 5 * time.Second
 
 	sweepInterval = time.Minute

@@ -25,15 +25,16 @@ import (
 func main() {
 	address := flag.String("listen", "127.0.0.1:8080", "address to listen on")
 	path := flag.String("db", "agent.db", "SQLite file for messages, tasks and steps")
+	resume := flag.Bool("resume", false, "run interrupted tasks again, instead of failing them")
 	resumeDelay := flag.Duration("resume-delay", idempotency.DefaultResumeDelay, "time to cancel an interrupted task")
 	flag.Parse()
 
-	if err := run(context.Background(), *address, *path, *resumeDelay); err != nil {
+	if err := run(context.Background(), *address, *path, *resume, *resumeDelay); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, address, path string, resumeDelay time.Duration) error {
+func run(ctx context.Context, address, path string, resume bool, resumeDelay time.Duration) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return err
@@ -51,6 +52,7 @@ func run(ctx context.Context, address, path string, resumeDelay time.Duration) e
 		Card:        newCard(url),
 		Principal:   idempotency.SingleCaller,
 		Lease:       3 * time.Second,
+		Resume:      resume,
 		ResumeDelay: resumeDelay,
 		Logger:      slog.Default(),
 	})

@@ -17,6 +17,7 @@ import (
 func Dedup(t *testing.T, store dedup.Store) {
 	s := dedupSuite{store: store}
 
+	t.Run("concurrent callers get one id, which outlives a sweep", s.testID)
 	t.Run("only one concurrent claim inserts the row", s.testInsert)
 	t.Run("only one concurrent claim takes over an expired lease", s.testTakeover)
 	t.Run("only one concurrent claim replaces an expired row", s.testReplace)
@@ -44,6 +45,19 @@ const (
 )
 
 type dedupSuite struct{ store dedup.Store }
+
+func (s dedupSuite) testID(t *testing.T) {
+	readID := func() (string, error) { return s.store.ID(t.Context()) }
+
+	id := callConcurrently(t, readID)
+	if id == "" || len(id) > 128 {
+		t.Errorf("the id is %q, want 1 to 128 bytes", id)
+	}
+
+	_, err := s.store.DeleteExpired(t.Context(), 1)
+	wantError(t, "DeleteExpired", err, nil)
+	wantEqual(t, "id after a sweep", callConcurrently(t, readID), id)
+}
 
 func (s dedupSuite) testInsert(t *testing.T) {
 	wantEqual(t, "row", s.claimConcurrently(t), dedup.Row{Digest: digest})

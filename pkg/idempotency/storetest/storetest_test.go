@@ -79,7 +79,7 @@ type openFunc func() (*sql.DB, error)
 
 // testSQLStores runs all tests in one database. The first test needs it empty, and the last one leaves it unusable.
 func testSQLStores(t *testing.T, open openFunc) {
-	t.Run("replicas that start together share one table", func(t *testing.T) { testConcurrentStart(t, open) })
+	t.Run("replicas that start together share one table and one id", func(t *testing.T) { testConcurrentStart(t, open) })
 
 	db, err := open()
 	noError(t, err)
@@ -139,7 +139,7 @@ func testConcurrentStart(t *testing.T, open openFunc) {
 	}
 }
 
-// startReplicaAndClaim claims the same row for every replica, and returns the row's owner.
+// startReplicaAndClaim claims the same row for every replica, and returns the row's owner with the store's id.
 func startReplicaAndClaim(ctx context.Context, open openFunc, name string) (string, error) {
 	db, err := open()
 	if err != nil {
@@ -152,8 +152,13 @@ func startReplicaAndClaim(ctx context.Context, open openFunc, name string) (stri
 		return "", err
 	}
 
+	id, err := store.ID(ctx)
+	if err != nil {
+		return "", err
+	}
+
 	row, err := store.Claim(ctx, dedup.Claim{Owner: name, Lease: time.Hour, Retention: 9000 * time.Hour})
-	return row.Owner, err
+	return row.Owner + " in " + id, err
 }
 
 func testSchemaUpgrade(t *testing.T, db *sql.DB) {
