@@ -69,7 +69,7 @@ func TestCardRefusedForTheNamespaceDoesNotAdviseCredentials(t *testing.T) {
 	if !errors.Is(err, ErrCardRefused) {
 		t.Fatalf("got error %v, want %v", err, ErrCardRefused)
 	}
-	assert.Contains(t, "the error", err.Error(), "namespace not served", "--namespaces")
+	assert.Contains(t, "the error", err.Error(), "namespace not served", "NAMESPACES", "--namespaces")
 	assert.Omits(t, "the error", err.Error(), "credentials")
 	assert.Equal(t, "code", ClassifyCardError(t.Context(), err).Code, "NamespaceNotServed")
 	assert.Equal(t, "digest", agent.firstRequest(t).Header.Get(egress.NamespaceHeader), egress.NamespaceDigest("books"))

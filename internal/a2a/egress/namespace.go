@@ -17,12 +17,12 @@ const (
 	// NamespaceHeader carries the NamespaceDigest of the RemoteAgent that a request is made for. No RemoteAgent can
 	// set it, because v1alpha1.HeaderName reserves its prefix.
 	NamespaceHeader = "X-A2a-Namespace-Digest"
-	// NamespaceRefusedHeader marks the 403 with which the proxy refuses that namespace.
+	// NamespaceRefusedHeader marks the 403 with which an agent or its proxy refuses that namespace.
 	NamespaceRefusedHeader = "X-A2a-Namespace-Refused"
 )
 
 // ErrNamespaceRefused is returned by Fetcher.Get if the server doesn't serve Network.Namespace.
-var ErrNamespaceRefused = errors.New("the server's proxy doesn't serve the RemoteAgents of this namespace")
+var ErrNamespaceRefused = errors.New("the agent doesn't serve the RemoteAgents of this namespace")
 
 // NamespaceDigest returns the value of NamespaceHeader. It is a digest, so that the name stays out of a vendor's logs.
 func NamespaceDigest(namespace string) string {

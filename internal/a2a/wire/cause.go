@@ -19,8 +19,9 @@ const DNSAdvice = "Check the host name, and that the manager can reach the clust
 const UnconfirmedRefusal = "a ping didn't get this error, so the agent may have raised it after its work"
 
 // NamespaceNotServed explains CodeNamespaceNotServed to the readers of a RemoteAgent.
-const NamespaceNotServed = "namespace not served: the agent's proxy refuses the RemoteAgents of this namespace. " +
-	"Ask the agent's owner to share their RemoteAgent, or to add this namespace to the proxy's --namespaces"
+const NamespaceNotServed = "namespace not served: the agent refuses the RemoteAgents of this namespace. " +
+	"Ask the agent's owner to share their RemoteAgent, or to add this namespace to the agent's NAMESPACES " +
+	"variable or its proxy's --namespaces"
 
 // connectionCauses describes the failures on the way to the agent.
 var connectionCauses = map[Code]string{

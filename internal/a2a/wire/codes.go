@@ -32,7 +32,7 @@ const (
 	CodeUnauthenticated         Code = "Unauthenticated"
 	CodeForbidden               Code = "Forbidden"
 	CodePermissionDenied        Code = "PermissionDenied"
-	CodeNamespaceNotServed      Code = "NamespaceNotServed" // the proxy doesn't serve the RemoteAgent's namespace
+	CodeNamespaceNotServed      Code = "NamespaceNotServed" // the agent doesn't serve the RemoteAgent's namespace
 	CodeWrongEndpoint           Code = "WrongEndpoint"
 	CodeMethodNotFound          Code = "MethodNotFound"
 	CodeVersionNotSupported     Code = "VersionNotSupported"

@@ -84,8 +84,9 @@ var (
 		reason:  v1alpha1.ReasonAuthenticationFailed,
 		phase:   v1alpha1.PhasePending,
 		summary: "namespace not served",
-		message: "namespace not served: the agent's proxy refuses the RemoteAgents of namespace {agentNamespace}. " +
-			"Ask the agent's owner to share their RemoteAgent, or to add that namespace to the proxy's --namespaces",
+		message: "namespace not served: the agent refuses the RemoteAgents of namespace {agentNamespace}. " +
+			"Ask the agent's owner to share their RemoteAgent, or to add that namespace to the agent's NAMESPACES " +
+			"variable or its proxy's --namespaces",
 	}
 
 	TokenRefused = Template{

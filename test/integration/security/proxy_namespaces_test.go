@@ -45,7 +45,7 @@ func TestProxyServesOnlyTheRemoteAgentsOfItsNamespaces(t *testing.T) {
 			s.Create(ra.Named(name).Build(), s.Script(name, "now").Agent(name).Build())
 
 			s.AwaitAgentReason(name, v1alpha1.ConditionReady, v1alpha1.ReasonAuthenticationFailed, "namespace not served", "--namespaces")
-			d := s.AwaitReason(name, v1alpha1.ReasonAuthenticationFailed, "namespace not served", "--namespaces")
+			d := s.AwaitReason(name, v1alpha1.ReasonAuthenticationFailed, "namespace not served", "NAMESPACES", "--namespaces")
 			assert.Equal(t, "phase", d.Status.Phase, v1alpha1.PhasePending)
 			assert.Omits(t, "the message", harness.Ready(d).Message, "credentials")
 			agent.RequireTasks(name)
