@@ -236,14 +236,18 @@ func (r *Reconciler) decisionInput(rc *reconciliation) outbox.State {
 		Started:    r.Started,
 		Delegation: rc.delegation,
 		Restored:   cache.IsRestored(rc.delegation),
-		Agent:      outbox.Agent{Profile: rc.agent.Profile, Problem: rc.agent.Problem},
-		Related:    related,
-		Body:       rc.body(),
-		Admission:  rc.admission,
-		Outage:     rc.agent.HasOutage(),
-		Queue:      rc.queueWait(),
-		WasQueued:  rc.state.wasQueued,
-		LastStop:   r.lastStop(rc.delegation),
+		Agent: outbox.Agent{
+			Profile:           rc.agent.Profile,
+			Problem:           rc.agent.Problem,
+			MayHaveOtherStore: rc.agent.MayHaveOtherStore(),
+		},
+		Related:   related,
+		Body:      rc.body(),
+		Admission: rc.admission,
+		Outage:    rc.agent.HasOutage(),
+		Queue:     rc.queueWait(),
+		WasQueued: rc.state.wasQueued,
+		LastStop:  r.lastStop(rc.delegation),
 	})
 }
 

@@ -32,6 +32,7 @@ func (r *Reconciler) resolveFromCard(
 	if err != nil {
 		return r.handleCardError(agent, status, err)
 	}
+	r.Agents.RecordStore(agent, card.Status.StoreID)
 	status.Card = &card.Status
 	status.Deduplication = deduplication(agent, card.Retention)
 
@@ -67,6 +68,9 @@ func (r *Reconciler) supplementFromCard(
 		warning := ". Jobs are sent despite this error: " + textutil.CleanLine(err.Error())
 		return checkResult{needsRetry: true, warning: warning}
 	}
+
+	// The store's id counts even if the card may describe another endpoint, because it can only end replays.
+	r.Agents.RecordStore(agent, card.Status.StoreID)
 
 	retention := card.Retention
 	status.Card = &card.Status

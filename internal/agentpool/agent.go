@@ -226,6 +226,7 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 		HasSessions:          ra.Spec.SessionHeader != "",
 		PreventsSelfApproval: ra.Spec.PreventSelfApproval,
 		Shared:               ra.IsShared(),
+		HasCard:              ra.Spec.CardURL != "",
 		Caller:               digestCaller(ra),
 		Identity:             auth.Identify(ra),
 	}
@@ -240,6 +241,10 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 		profile.Deduplicates = true
 		profile.Retention = dedup.Retention.Duration
 		profile.PromisedByCard = dedup.Source == v1alpha1.DeduplicationAgentCard
+	}
+
+	if card := ra.Status.Card; card != nil {
+		profile.StoreID = card.StoreID
 	}
 
 	profile.ResponseTimeout = ra.ResponseTimeout()

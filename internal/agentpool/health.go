@@ -38,7 +38,7 @@ type Health struct {
 	// LastResponse is when the agent last responded.
 	LastResponse time.Time
 	// DiscoveryOutdated is when a call last contradicted discovery: the egress policy denied the endpoint's address, or
-	// the card lacked its promise to deduplicate.
+	// the card lacked its promise to deduplicate or named another store.
 	DiscoveryOutdated time.Time
 	// ListsTasks is false if the agent refused the latest listing of its tasks, and nil before the first listing.
 	ListsTasks *bool
@@ -141,19 +141,32 @@ func (a *Agent) RecordHealth(operation wire.Operation, result wire.Result) {
 		a.state.health = Health{generation: a.generation}
 	}
 
-	a.state.health.observe(operation, result, a.state.pingHistory.hasOutage(), a.pool.Clock.Now())
-}
-
-// observe records a call. outage is true if the agent's pings show that its server errors mean an outage.
-func (h *Health) observe(operation wire.Operation, result wire.Result, outage bool, now time.Time) {
 	// The card may be served by another host, so it says nothing about the health of the endpoint.
 	if operation == wire.CheckCard {
-		if result.Outcome == wire.Absent {
-			h.DiscoveryOutdated = now
+		if a.contradictsDiscovery(result) {
+			a.state.health.DiscoveryOutdated = a.pool.Clock.Now()
 		}
 		return
 	}
 
+	if suggestsRestart(result) {
+		a.state.store = storeRead{}
+	}
+	a.state.health.observe(operation, result, a.state.pingHistory.hasOutage(), a.pool.Clock.Now())
+}
+
+// contradictsDiscovery reports whether a result of CheckCard shows that the RemoteAgent's status is out of date.
+func (a *Agent) contradictsDiscovery(check wire.Result) bool {
+	namesOtherStore := check.Outcome == wire.Accepted && check.StoreID != a.StoreID
+	return check.Outcome == wire.Absent || namesOtherStore
+}
+
+func suggestsRestart(result wire.Result) bool {
+	return result.IsUnreachable() || result.Code == wire.CodeAgentRestarting
+}
+
+// observe records a call. outage is true if the agent's pings show that its server errors mean an outage.
+func (h *Health) observe(operation wire.Operation, result wire.Result, outage bool, now time.Time) {
 	writer := conditions.Writer{Conditions: &h.Conditions, Generation: h.generation, Now: now}
 
 	switch result.Health() {

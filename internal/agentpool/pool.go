@@ -92,6 +92,7 @@ type agentState struct {
 	pushRefusedAt string
 	health        Health
 	pingHistory   pingHistory
+	store         storeRead
 }
 
 // New returns an empty Pool.

@@ -71,7 +71,7 @@ func (dec *decision) startTime() *metav1.Time {
 func (dec *decision) mayBeReplay() bool {
 	resolution := dec.status.Delivery.Resolution
 	resentByUser := resolution != nil && resolution.Attempt > dec.retry.EarlierAttempts
-	deduplicated := dec.attempt.Started.Before(dec.attempt.Contract.DeduplicatedUntil)
+	deduplicated := dec.attempt.Started.Before(dec.attempt.Contract.DeduplicatedUntil) && !dec.attempt.Elsewhere
 
 	return dec.record.AttemptsInRetry() > 1 && deduplicated && !resentByUser
 }

@@ -75,7 +75,7 @@ func (dec *decision) newAcceptanceDraft(result *CallResult) *statusDraft {
 
 // replayOrResend names an attempt that has followed one in doubt. A resend may have started a second task.
 func (dec *decision) replayOrResend(attempt record.Attempt) v1alpha1.Recovery {
-	wasDeduplicated := attempt.Started.Before(attempt.Contract.DeduplicatedUntil)
+	wasDeduplicated := attempt.Started.Before(attempt.Contract.DeduplicatedUntil) && !attempt.Elsewhere
 	if dec.mayRepeatWork() && !wasDeduplicated {
 		return v1alpha1.RecoveredByResend
 	}

@@ -4,6 +4,7 @@
 package record
 
 import (
+	"encoding/json"
 	"testing"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -73,6 +74,15 @@ func TestStoredContextIDsAndSessions(t *testing.T) {
 			assert.Stored(t, "the session", r.Session(Targets{}), tc.wantSession)
 		})
 	}
+}
+
+func TestStoredStoreID(t *testing.T) {
+	text, err := json.Marshal(Contract{StoreID: "store-1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	assert.Stored(t, "the contract", string(text), `{"since":"0001-01-01T00:00:00Z","storeId":"store-1"}`)
 }
 
 func TestStoredReceiptName(t *testing.T) {

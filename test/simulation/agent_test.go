@@ -105,6 +105,10 @@ type traits struct {
 	promisesInCard bool
 	// shortensRetention makes that card promise only a second, from the agent's first message on.
 	shortensRetention bool
+	// namesStore gives that card the id of a store, which changes whenever the agent forgets its tasks.
+	namesStore bool
+	// declaresContract makes a RemoteAgent with that card also declare in its spec whether the agent deduplicates.
+	declaresContract bool
 	// mayForget lets a random schedule restart the agent, which then loses its tasks.
 	mayForget bool
 	// lookup is BestEffort if empty.
@@ -129,9 +133,11 @@ type traits struct {
 
 func (t traits) String() string {
 	return fmt.Sprintf("blocks=%t storesLate=%t rateLimit=%+v deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
-		"hasSessions=%t promisesInCard=%t asksWithForm=%t asksUntyped=%t maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
+		"hasSessions=%t promisesInCard=%t namesStore=%t declaresContract=%t asksWithForm=%t asksUntyped=%t "+
+		"maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
 		t.holdsResponse, t.storesLate, t.rateLimit, t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
-		t.promisesInCard, t.asksWithForm, t.asksUntyped, t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
+		t.promisesInCard, t.namesStore, t.declaresContract, t.asksWithForm, t.asksUntyped,
+		t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
 }
 
 // maxInFlight returns the limit of the agent's RemoteAgent for open sends.
@@ -165,6 +171,8 @@ type agent struct {
 	mu      *sync.Mutex
 	gateway gateway
 	tasks   []*task
+	// lostStores counts how often the agent has forgotten its tasks.
+	lostStores int
 	// openJobs counts the messages of jobs that await their response.
 	openJobs int
 	arrivals []arrival
@@ -212,7 +220,8 @@ func (a *agent) register() *agent {
 	if a.promisesInCard {
 		spec.Interfaces = nil
 		spec.CardURL = "http://" + a.address + "/card.json"
-	} else if a.deduplicates {
+	}
+	if a.deduplicates && (a.declaresContract || !a.promisesInCard) {
 		spec.Contract.Deduplication = &v1alpha1.Deduplication{Mode: v1alpha1.DeduplicationMessageID}
 	}
 	if a.screensPushURLs {
@@ -232,6 +241,12 @@ func (a *agent) forgetTasks() {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
+	a.lostStores++
+	if a.namesStore {
+		a.w.disturbFor(storeRestartTime)
+		a.gateway.restartsUntil = time.Now().Add(storeRestartTime)
+	}
 
 	for _, t := range a.tasks {
 		if t.forgottenAt.IsZero() {

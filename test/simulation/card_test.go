@@ -101,6 +101,10 @@ func (a *agent) card() map[string]any {
 		params["retention"] = "1s"
 	}
 
+	if a.namesStore {
+		params["storeId"] = a.storeID()
+	}
+
 	var extensions []any
 	if a.deduplicates || len(a.arrivals) == 0 {
 		extensions = append(extensions, map[string]any{"uri": v1alpha1.DeduplicationExtensionURI, "params": params})

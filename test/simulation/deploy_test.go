@@ -138,6 +138,10 @@ func (a *agent) countHarmed() int {
 }
 
 func (g *gateway) refusesConnections() bool {
+	if time.Now().Before(g.restartsUntil) {
+		return true
+	}
+
 	isUnreachable := g.status == connectionRefused || g.status == nameNotResolved
 	return isUnreachable && time.Now().Before(g.downUntil)
 }

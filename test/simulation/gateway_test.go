@@ -53,6 +53,8 @@ type gateway struct {
 	raises int
 	// drainsUntil is until when the gateway refuses new jobs, as a proxy does before its agent restarts.
 	drainsUntil time.Time
+	// restartsUntil is until when the agent refuses connections after the loss of its store, whatever other outage there is.
+	restartsUntil time.Time
 }
 
 // page is a page of HTML, as from a login proxy or during maintenance. The zero value intercepts nothing.

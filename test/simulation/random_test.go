@@ -63,6 +63,7 @@ func inventSchedule(w *world) {
 	w.changeFaults(func(f *faults) { f.maxWatchLag = maxWatchLag })
 
 	shared := mayPromiseInCard(w.newDice("card"), inventTraits(d, isOrdinaryDay))
+	shared = mayNameStore(w.newDice("store id"), shared, isOrdinaryDay)
 	shared.asksWithForm = w.newDice("form").chance(35)
 	shared.asksUntyped = shared.asksWithForm && w.newDice("untyped").chance(30)
 
@@ -178,6 +179,18 @@ func mayPromiseInCard(d dice, t traits) traits {
 	return t
 }
 
+// mayNameStore lets most cards that keep their promise name a store. Such an agent may forget, whatever its contract is.
+func mayNameStore(d dice, t traits, isOrdinaryDay bool) traits {
+	if !t.deduplicates || !t.promisesInCard || !d.chance(80) {
+		return t
+	}
+
+	t.namesStore = true
+	t.declaresContract = d.chance(30)
+	t.mayForget = !isOrdinaryDay
+	return t
+}
+
 // mayEnforceUndeclaredLimit may give an agent a rate limit, if its RemoteAgent declares none.
 func (a *agent) mayEnforceUndeclaredLimit(d dice) {
 	if a.limits.RequestsPerMinute == 0 && d.chance(20) {
@@ -215,6 +228,10 @@ func (w *world) planRestarts(d dice, isOrdinaryDay bool) {
 func (w *world) planIncidents(d dice, a *agent) {
 	if d.chance(25) && a.mayForget {
 		w.after(d.between(0, stormTime), a.forgetTasks)
+	}
+
+	if a.namesStore && a.mayForget {
+		w.after(0, a.loseFirstResponseAndStore)
 	}
 
 	if d.chance(20) && a.key.namespace == platform {

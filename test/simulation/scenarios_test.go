@@ -66,6 +66,7 @@ func allScenarios() map[string]func(*world) {
 		breakerScenarios,
 		capacityScenarios,
 		cardScenarios,
+		storeIDScenarios,
 		completionScenarios,
 		deadlineScenarios,
 		deployScenarios,

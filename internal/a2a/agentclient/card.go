@@ -232,6 +232,9 @@ func (r *cardReader) anonymousHeader() http.Header {
 	// Mastra 1.85 selects the card by this header. Without it, it offers only A2A 0.3, which doesn't support lookups.
 	header := http.Header{a2a.SvcParamVersion: {wire.CurrentVersion}}
 
+	// A gateway's cache could show a promise or a store that the agent no longer has (RFC 9111, section 5.2.1.4).
+	header.Set("Cache-Control", "no-cache")
+
 	if name := r.ra.Spec.SessionHeader; name != "" {
 		// The session ID is stable, because the agent's platform would start a machine for each new one.
 		sessionID := uuid.NewSHA1(uuid.NameSpaceURL, []byte("card:"+r.ra.Namespace+"/"+r.ra.Name))

@@ -88,7 +88,9 @@ func (c *Card) addExtension(extension Object) {
 
 	switch uri {
 	case v1alpha1.DeduplicationExtensionURI:
-		c.Retention = decodeRetention(extension.Object("params"))
+		params := extension.Object("params")
+		c.Retention = decodeRetention(params)
+		c.Status.StoreID = decodeName(params.Get("storeId"))
 	case v1alpha1.ReportedWorkExtensionURI:
 		c.Status.ReportsAllWork = true
 	case forms.HITLExtension, forms.StructuredInputExtension:

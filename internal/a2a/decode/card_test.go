@@ -18,7 +18,7 @@ func TestDecodeCardKeepsWhatUsersSee(t *testing.T) {
 		"name": "Book\u0007keeper\u202e", "version": 7, "url": "https://books.example.com",
 		"capabilities": {"streaming": true, "push_notifications": "true", "extensions": [
 			7, {"uri": "https://example.com/optional"}, {"uri": "https://example.com/signed-orders", "required": true},
-			{"uri": "`+v1alpha1.DeduplicationExtensionURI+`", "required": true, "params": {"retention": "48h"}}]},
+			{"uri": "`+v1alpha1.DeduplicationExtensionURI+`", "required": true, "params": {"retention": "48h", "storeId": "K7Q"}}]},
 		"defaultInputModes": ["text/plain"], "defaultOutputModes": ["application/json"],
 		"skills": [7, {}, {"name": "Count"},
 			{"id": "close", "name": "Close a month", "description": "Closes\nthe books.", "tags": ["accounting", 7, null],
@@ -31,6 +31,7 @@ func TestDecodeCardKeepsWhatUsersSee(t *testing.T) {
 	assert.Equal(t, "push notifications", card.Status.PushNotifications, true)
 	assert.Equal(t, "required extensions", card.Status.RequiredExtensions, []string{"https://example.com/signed-orders"})
 	assert.Equal(t, "retention", card.Retention, 48*time.Hour)
+	assert.Equal(t, "store", card.Status.StoreID, "K7Q")
 	if len(card.Status.Skills) != 2 {
 		t.Fatalf("got the skills %+v, want two", card.Status.Skills)
 	}

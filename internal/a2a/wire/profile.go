@@ -22,6 +22,10 @@ type Profile struct {
 	Retention time.Duration
 	// PromisedByCard is true if Deduplicates comes from an earlier read of the agent's card, rather than from the spec.
 	PromisedByCard bool
+	// HasCard is true if the RemoteAgent names a card, whether or not that can be read.
+	HasCard bool
+	// StoreID is the store that the card named at the last discovery, if any.
+	StoreID string
 
 	// Lookup specifies what it proves if ListTasks doesn't show a message.
 	Lookup v1alpha1.LookupMode
@@ -93,6 +97,7 @@ const (
 	ListContext Operation = "ListContext"
 	// Ping is a GetTask for a task that doesn't exist. It shows whether the agent is up.
 	Ping Operation = "Ping"
-	// CheckCard is a read of the agent's card whose outcome is Absent unless the card still promises to deduplicate.
+	// CheckCard is a read of the agent's card whose outcome is Absent if the card has withdrawn its promise to
+	// deduplicate. Result.StoreID holds the store that it names.
 	CheckCard Operation = "CheckCard"
 )

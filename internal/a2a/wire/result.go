@@ -65,6 +65,8 @@ type Result struct {
 	OtherTaskIDs []string
 	// CandidateTaskIDs holds some of the tasks in the message's own context, if a lookup finds that none shows it.
 	CandidateTaskIDs []string
+	// StoreID is the store that the card names, if the call was CheckCard and the card names one.
+	StoreID string
 
 	// DirectMessage is the text of the Message that the agent returned instead of a task, if it did.
 	DirectMessage *string

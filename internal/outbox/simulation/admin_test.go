@@ -32,6 +32,10 @@ func (s *sim) planAdministration() {
 		s.duringFaults(100*time.Millisecond, s.withdrawPromises)
 	}
 
+	if s.plan.agent.namesStore && s.chance(80) {
+		s.duringFaults(100*time.Millisecond, s.loseStore)
+	}
+
 	if s.plan.restores || s.chance(25) {
 		s.planOutage()
 	}

@@ -17,6 +17,8 @@ func (a *fakeAgent) handle(call outbox.Call) wire.Result {
 	switch call.Operation {
 	case wire.Ping:
 		return wire.Result{Outcome: wire.Absent}
+	case wire.CheckCard:
+		return wire.Result{Outcome: wire.Accepted, StoreID: storeID(a.store)}
 	case wire.ListTasks:
 		return a.listTasks(call.Query)
 	case wire.ListContext:

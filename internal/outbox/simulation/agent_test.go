@@ -21,6 +21,10 @@ type fakeAgent struct {
 	unresolved map[string]time.Duration
 	// oldestCredentials is the oldest version of the credentials that it accepts.
 	oldestCredentials int
+	// store counts the stores that it has lost.
+	store int
+	// restartedAt is when it came back with its current store. It is zero for the first store.
+	restartedAt time.Time
 	// calls counts the requests that have reached it.
 	calls map[wire.Operation]int
 
@@ -57,7 +61,7 @@ type acceptedMessage struct {
 	directAnswer string
 	// artifactID names an artifact that only the response to this message has, or is empty if there is none.
 	artifactID string
-	// forgotten is true if the agent neither deduplicates nor lists the message since an upgrade.
+	// forgotten is true if the agent neither deduplicates nor lists the message since an upgrade, or the loss of its store.
 	forgotten bool
 }
 
@@ -190,6 +194,9 @@ func (a *fakeAgent) accept(message wireMessage, delay time.Duration) *acceptedMe
 // earlyRejection returns the response of a gateway, or one that doesn't depend on the agent's state. It is nil if the message passes.
 func (a *fakeAgent) earlyRejection(message wireMessage, fault sendFault) *wire.Result {
 	s := a.sim
+	if message.sentBy.decidedAt.Before(a.restartedAt) {
+		return &wire.Result{Outcome: wire.NotSent, Code: "ConnectionRefused", Detail: "dial"}
+	}
 	if message.credentials < a.oldestCredentials {
 		return &wire.Result{Outcome: wire.Unauthorized, Code: "Unauthorized", Detail: "401"}
 	}

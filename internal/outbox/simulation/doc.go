@@ -11,6 +11,7 @@
 //
 //   - Managers crash, stall, read stale caches and lead at the same time. Writes, calls and responses get lost.
 //   - The agent keeps its contract. Within that, it may forget tasks, hide their history, or fail to list them.
+//   - An agent whose card names its store may lose that store, but not right between a read of the card and a replay.
 //   - The cluster is restored or rebuilt only if the agent remembers every message, and every job has a messageId.
 //   - Users edit, cancel, delete, reply, resolve and retry. Each consent permits a counted number of further tasks.
 //

@@ -65,6 +65,9 @@ type agentPlan struct {
 	timeout               time.Duration
 	choosesContextIDs     bool
 
+	// namesStore is true if the agent has a card with the id of its store. It may then lose that store.
+	namesStore bool
+
 	// remembers is true if the agent keeps every task with its whole history, and recognizes or lists every message that it ever got.
 	remembers    bool
 	deduplicates bool
@@ -204,6 +207,7 @@ func (s *sim) drawAgentPlan() agentPlan {
 	if s.chance(40) {
 		s.makeAgentRemember(&plan)
 	}
+	plan.namesStore = plan.promisesDeduplication && !plan.remembers && s.seed%3 == 2
 	return plan
 }
 
@@ -272,6 +276,10 @@ func (p *agentPlan) contract(remote remoteAgentSettings) outbox.Agent {
 		},
 	}
 
+	if p.namesStore {
+		agent.HasCard = true
+		agent.StoreID = storeID(remote.store)
+	}
 	if p.promisesDeduplication && !remote.promisesNothing {
 		agent.Deduplicates = true
 		agent.Retention = p.retention

@@ -86,6 +86,7 @@ func (r *fakeReplica) readScope(id int, d *v1alpha1.Delegation) *reconcileScope 
 	remote := s.remoteAgents[r.remoteAgentVersion]
 	scope.endpoint = remote.endpoint
 	scope.agent = s.plan.agent.contract(remote)
+	scope.agent.MayHaveOtherStore = s.plan.agent.namesStore && s.seed%2 == 0
 
 	isFresh := r.readReferences(scope)
 	if !isFresh {

@@ -146,6 +146,25 @@ var removedRules = []struct {
 	},
 	{
 		removal: defects.Defect{
+			Name:      "an attempt keeps its store",
+			File:      "../facts_contract.go",
+			Function:  "isStoreReplaced",
+			Statement: "return false",
+		},
+		firstSeed:  1,
+		wantBroken: promiseOneTask,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a proof of absence needs the same store",
+			File:      "../send_promise.go",
+			Function:  "requireSameStore",
+			Statement: "return nil",
+		},
+		scenario: "a lookup at another store proves nothing",
+	},
+	{
+		removal: defects.Defect{
 			Name:      "an attempt keeps its contract",
 			File:      "../recover.go",
 			Function:  "planRecovery",

@@ -40,6 +40,7 @@ type scenario struct {
 func allScenarios() map[string]scenario {
 	all := maps.Clone(recoveryScenarios)
 	maps.Copy(all, pacingScenarios)
+	maps.Copy(all, storeScenarios)
 	maps.Copy(all, unpromisedScenarios)
 	return all
 }

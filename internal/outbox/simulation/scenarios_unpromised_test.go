@@ -157,6 +157,24 @@ var unpromisedScenarios = map[string]scenario{
 		wantTasks:  2,
 		wantBroken: promiseOneTask,
 	},
+	"a store that is replaced right after the read of the card gets the replay": {
+		agent: namesStore,
+		play: func(s *sim) {
+			agent := s.agents[0]
+			s.crashWhileSending()
+			earlierReads := agent.calls[wire.CheckCard]
+			s.restartAfter(time.Second)
+			for agent.calls[wire.CheckCard] == earlierReads && s.hasEventUntil(time.Hour) {
+				s.runNextEvent()
+			}
+
+			s.loseStore()
+			agent.restartedAt = time.Time{} // another pod takes over without a gap
+		},
+		want:       []string{"Working/Working"},
+		wantTasks:  2,
+		wantBroken: promiseOneTask,
+	},
 	"a rebuild repeats a task that the agent has forgotten": {
 		agent: listsSomeTasks,
 		play: func(s *sim) {

@@ -220,6 +220,8 @@ type remoteAgentSettings struct {
 	credentials int
 	// promisesNothing leaves deduplication and an authoritative lookup out of the contract.
 	promisesNothing bool
+	// store is the fakeAgent.store that the last discovery has seen.
+	store int
 }
 
 // remoteAgent returns the RemoteAgent as it is now.

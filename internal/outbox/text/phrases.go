@@ -80,3 +80,6 @@ func WithDetail(text, detail string) string {
 	}
 	return text + ": " + detail
 }
+
+// StoreReplaced explains why a message in doubt isn't replayed at an agent that deduplicates.
+const StoreReplaced = "The agent's store was replaced, so it wouldn't recognize a replay"

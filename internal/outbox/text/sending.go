@@ -234,7 +234,7 @@ var (
 		phase:   v1alpha1.PhaseSending,
 		summary: "card unavailable; recovering",
 		message: "card unavailable ({cause}). The agent may have the message, " +
-			"which is sent again only if its card still promises to deduplicate",
+			"which is sent again only if its card shows that it would remember the message",
 	}
 
 	CanNeverReadCard = Template{
@@ -243,7 +243,7 @@ var (
 		sticky:  true,
 		summary: "card unavailable",
 		message: "the agent's card couldn't be read for five minutes ({error}). The agent may have the message, " +
-			"which is sent again only if the card still promises to deduplicate",
+			"which is sent again only if the card shows that it would remember the message",
 	}
 
 	SourceChange = Template{

@@ -81,7 +81,7 @@ func (op *operator) upgrade(team *team) {
 	op.hasOnUnknown = false
 
 	harness.Eventually(op.t, harness.Patience, "the new CRDs to be served", func(context.Context) (bool, string) {
-		out, err := team.TryKubectl("explain", "delegation.status.delivery.internal.format")
+		out, err := team.TryKubectl("explain", "remoteagent.status.card.storeId")
 		return err == nil, out
 	})
 }

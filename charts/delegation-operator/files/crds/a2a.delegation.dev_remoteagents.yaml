@@ -1124,6 +1124,12 @@ spec:
                     maxItems: 128
                     type: array
                     x-kubernetes-list-type: atomic
+                  storeId:
+                    description: |-
+                      storeId is the id that the card's deduplication extension gives the agent's store of messages. If it changes while
+                      a message is in doubt, the operator doesn't replay that message, and a lookup no longer proves its absence.
+                    maxLength: 1024
+                    type: string
                   streaming:
                     description: streaming is true if the agent streams task updates.
                     type: boolean
