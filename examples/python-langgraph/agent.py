@@ -3,60 +3,35 @@
 
 """The shop's agent in LangGraph. After a crash, each task continues from its last checkpoint."""
 
-import asyncio
 import os
-import sys
-from pathlib import Path
 from urllib.parse import quote
 
 import httpx
-import uvicorn
-from a2a.server.request_handlers import DefaultRequestHandler
-from a2a.server.routes import create_agent_card_routes, create_jsonrpc_routes
-from a2a.server.tasks import DatabaseTaskStore
-from a2a.types import AgentCapabilities, AgentCard, AgentInterface, AgentSkill
 from langchain.agents import create_agent
 from langchain.agents.middleware import HumanInTheLoopMiddleware
 from langchain_openai import ChatOpenAI
-from langgraph.checkpoint.sqlite.aio import AsyncSqliteSaver
-from sqlalchemy.ext.asyncio import create_async_engine
-from starlette.applications import Starlette
 
-# Remove this line once you have copied resume.py next to this file.
-sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
+from delegation_agent import idempotent
+from delegation_agent.langgraph import serve
 
-from resume import REPORTED_WORK, Resumable, resume_tasks, safe_to_repeat
-from resume_langgraph import ATTACHMENTS, GraphExecutor, reports_all_work
-
-HOST = os.environ.get("HOST", "127.0.0.1")
-PORT = int(os.environ.get("PORT", "8000"))
-PUBLIC_URL = os.environ.get("PUBLIC_URL", f"http://{HOST}:{PORT}")
-DATA = Path(os.environ.get("DATA", "."))
 MODEL = os.environ.get("OPENAI_MODEL", "gpt-4o-mini")
 SHOP_URL = os.environ.get("SHOP_URL")
 
 DESCRIPTION = "Ships and refunds the orders of a shop."
 INSTRUCTIONS = "You work for a shop. Use your tools to ship and refund orders, and say what you did."
 
-# Stops a model that loops, after 50 calls: each takes a step for the model, one for the middleware and one for the
-# tools. LangGraph counts from zero again after each reply, and after a restart.
-RECURSION_LIMIT = 150
-
-# With several connections to SQLite, a burst fails tasks with "database is locked".
-ONE_CONNECTION = {"pool_size": 1, "max_overflow": 0, "pool_timeout": None}
-
 shop = httpx.AsyncClient(timeout=60)
 
 
-# A call that a crash has interrupted runs again only if its tool is marked with safe_to_repeat. These tools are,
+# A call that a crash has interrupted runs again only if its tool is idempotent or read-only. These tools are,
 # because the shop drops a repeated key. Don't copy the mark to a tool whose API ignores keys: it could pay twice.
-@safe_to_repeat
+@idempotent
 async def ship(order: str) -> dict[str, str]:
     """Ships an order."""
     return await call_shop(order, "shipped")
 
 
-@safe_to_repeat
+@idempotent
 async def refund(order: str) -> dict[str, str]:
     """Refunds an order."""
     return await call_shop(order, "refunded")
@@ -76,43 +51,13 @@ async def call_shop(order: str, state: str) -> dict[str, str]:
     return {"order": order, "state": state}
 
 
-card = AgentCard(
+graph = create_agent(
+    ChatOpenAI(model=MODEL),
+    tools=[ship, refund],
+    system_prompt=INSTRUCTIONS,
+    middleware=[HumanInTheLoopMiddleware(interrupt_on={"refund": True})],
     name="Shop",
-    description=DESCRIPTION,
-    version="1.0.0",
-    supported_interfaces=[AgentInterface(url=f"{PUBLIC_URL}/a2a", protocol_binding="JSONRPC", protocol_version="1.0")],
-    capabilities=AgentCapabilities(),
-    default_input_modes=["text/*", "application/json", *ATTACHMENTS],
-    default_output_modes=["text/plain"],
-    skills=[AgentSkill(id="orders", name="Orders", description=DESCRIPTION, tags=["shop"])],
 )
-tasks = DatabaseTaskStore(create_async_engine(f"sqlite+aiosqlite:///{DATA}/tasks.db", **ONE_CONNECTION))
-
-
-async def main() -> None:
-    DATA.mkdir(parents=True, exist_ok=True)
-
-    async with AsyncSqliteSaver.from_conn_string(f"{DATA}/checkpoints.db") as checkpointer:
-        graph = create_agent(
-            ChatOpenAI(model=MODEL),
-            tools=[ship, refund],
-            system_prompt=INSTRUCTIONS,
-            middleware=[HumanInTheLoopMiddleware(interrupt_on={"refund": True})],
-            checkpointer=checkpointer,
-        ).with_config(recursion_limit=RECURSION_LIMIT)
-        if reports_all_work(graph):
-            card.capabilities.extensions.append(REPORTED_WORK)
-
-        handler = DefaultRequestHandler(Resumable(GraphExecutor(graph), tasks), tasks, card)
-        server = Starlette(
-            routes=[*create_agent_card_routes(card), *create_jsonrpc_routes(handler, "/a2a")],
-            lifespan=lambda _app: resume_tasks(handler, tasks),
-        )
-        await uvicorn.Server(uvicorn.Config(server, host=HOST, port=PORT, access_log=False)).serve()
-
-        # A normal exit would close the checkpointer under the running tasks, which could fail instead of resuming.
-        os._exit(0)
-
 
 if __name__ == "__main__":
-    asyncio.run(main())
+    serve(graph, description=DESCRIPTION)

@@ -3,43 +3,35 @@
 
 """A shop's agent on the official A2A SDK. It refunds an order after a user has approved that.
 
-The agent keeps everything that it needs in the task, and the tasks in SQLite. So a question stays open across a
-restart, resume.py continues an interrupted task, and the operator finds a task whose response was lost.
+The executor decides everything from the task's history, so an interrupted task can continue after a restart.
 """
 
 import os
 import re
+from pathlib import Path
 
 import httpx
-import uvicorn
 from a2a.helpers import get_message_text
 from a2a.server.agent_execution import AgentExecutor, RequestContext
 from a2a.server.events import EventQueue
-from a2a.server.request_handlers import DefaultRequestHandler
-from a2a.server.routes import create_agent_card_routes, create_jsonrpc_routes
-from a2a.server.tasks import DatabaseTaskStore, TaskUpdater
-from a2a.types import AgentCapabilities, AgentCard, AgentInterface, AgentSkill, Message, Part
-from sqlalchemy.ext.asyncio import create_async_engine
-from starlette.applications import Starlette
+from a2a.server.tasks import TaskUpdater
+from a2a.types import AgentCard, AgentSkill, Message, Part
 
-from resume import Resumable, ToolCalls, resume_tasks, safe_to_repeat
+from delegation_agent import Settings, ToolCalls, idempotent, serve
 
-HOST = os.environ.get("HOST", "127.0.0.1")
-PORT = int(os.environ.get("PORT", "8000"))
-PUBLIC_URL = os.environ.get("PUBLIC_URL", f"http://{HOST}:{PORT}")
-DATABASE = os.environ.get("DATABASE", "tasks.db")
+DATABASE = Path(os.environ.get("DATABASE", "tasks.db"))
 SHOP_URL = os.environ.get("SHOP_URL")
 
 
-# A call that a crash has interrupted runs again only if its tool is marked with safe_to_repeat. These tools are,
+# A call that a crash has interrupted runs again only if its tool is idempotent or read-only. These tools are,
 # because the shop drops a repeated key. Don't copy the mark to a tool whose API ignores keys: it could pay twice.
-@safe_to_repeat
+@idempotent
 async def refund(order: str, idempotency_key: str) -> str:
     await call_shop(order, "refunded", idempotency_key)
     return f"Order {order} is refunded."
 
 
-@safe_to_repeat
+@idempotent
 async def notify_customer(order: str, idempotency_key: str) -> None:
     await call_shop(order, "notified", idempotency_key)
 
@@ -53,6 +45,8 @@ async def call_shop(order: str, event: str, idempotency_key: str) -> None:
     print(f"order {order}: {event}, with key {idempotency_key}", flush=True)
 
 
+# After a restart, this executor gets the same message again. It may, because all of its work is in ToolCalls.
+@idempotent
 class Shop(AgentExecutor):
     """Asks about each refund, and carries it out when the reply is an approval."""
 
@@ -64,7 +58,7 @@ class Shop(AgentExecutor):
         if context.message.message_id == request.message_id:
             await self.ask(updater, order)
         else:
-            await self.carry_out(updater, ToolCalls(context, updater), order, context.message)
+            await self.carry_out(updater, ToolCalls(), order, context.message)
 
     async def ask(self, updater: TaskUpdater, order: str | None) -> None:
         if order is None:
@@ -98,21 +92,10 @@ card = AgentCard(
     name="Shop",
     description="Refunds orders.",
     version="1.0.0",
-    supported_interfaces=[AgentInterface(url=f"{PUBLIC_URL}/a2a", protocol_binding="JSONRPC", protocol_version="1.0")],
-    capabilities=AgentCapabilities(),
     default_input_modes=["text/plain"],
     default_output_modes=["text/plain"],
     skills=[AgentSkill(id="refund", name="Refund", description="Refunds an order after an approval.", tags=["shop"])],
 )
 
-# With several connections, a burst fails tasks with "database is locked".
-engine = create_async_engine(f"sqlite+aiosqlite:///{DATABASE}", pool_size=1, max_overflow=0, pool_timeout=None)
-tasks = DatabaseTaskStore(engine)
-handler = DefaultRequestHandler(agent_executor=Resumable(Shop(), tasks), task_store=tasks, agent_card=card)
-app = Starlette(
-    routes=[*create_agent_card_routes(card), *create_jsonrpc_routes(handler, "/a2a")],
-    lifespan=lambda _app: resume_tasks(handler, tasks),
-)
-
 if __name__ == "__main__":
-    uvicorn.run(app, host=HOST, port=PORT, access_log=False)
+    serve(Shop(), card=card, settings=Settings(task_file=DATABASE))

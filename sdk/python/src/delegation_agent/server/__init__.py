@@ -1,0 +1,4 @@
+# Copyright The Delegation Operator Authors.
+# SPDX-License-Identifier: Apache-2.0
+
+"""The A2A server around an adapter."""
