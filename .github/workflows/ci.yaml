@@ -78,6 +78,6 @@ jobs:
           docker build --target "$target" --tag "localhost/delegation-operator/$target:test" .
           kind load docker-image "localhost/delegation-operator/$target:test"
         done
-        docker build --file examples/python-adk/Dockerfile --tag localhost/delegation-operator/python-adk:test examples
+        docker build --file examples/python-adk/Dockerfile --tag localhost/delegation-operator/python-adk:test .
         kind load docker-image localhost/delegation-operator/python-adk:test
     - run: KUBECONFIG=$HOME/.kube/config make test-cluster

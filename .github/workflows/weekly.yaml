@@ -62,7 +62,7 @@ jobs:
     - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       with:
         persist-credentials: false
-    - run: docker build --file examples/python-adk/Dockerfile --tag clerk examples
+    - run: docker build --file examples/python-adk/Dockerfile --tag clerk .
     - run: docker run --detach --name clerk --network host --read-only --tmpfs /tmp --env DATA=/tmp --env OPENAI_API_KEY=unused clerk
     - run: curl --fail --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:8000/.well-known/agent-card.json
     - if: failure()

@@ -1,13 +1,16 @@
-# The build context is the examples directory, because the Python examples share resume.py:
+# The build context is the repository's root, because the agent needs sdk/python:
 #
-#   docker build --file examples/python-adk/Dockerfile --tag localhost/clerk:dev examples
+#   docker build --file examples/python-adk/Dockerfile --tag localhost/clerk:dev .
 FROM docker.io/library/python:3.15-slim
-WORKDIR /app
 
-COPY python-adk/requirements.txt ./
+# The requirements name the package by its path from the repository's root.
+WORKDIR /src
+COPY sdk/python sdk/python
+COPY examples/python-adk/requirements.txt ./
 RUN pip install --no-cache-dir --requirement requirements.txt
 
-COPY python/resume.py python-adk/*.py ./
+WORKDIR /app
+COPY examples/python-adk/*.py ./
 
 # The kubelet can verify runAsNonRoot only for a numeric user.
 USER 65532:65532

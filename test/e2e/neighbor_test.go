@@ -8,6 +8,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
+const namespaceNotServed = "namespace not served"
+
 func testSidecarRefusesNeighbor(in *installation) {
 	in.requireOnlyOwnNamespace("listed")
 }
@@ -23,17 +25,11 @@ func testSidecarWithoutFlagRefusesNeighbor(in *installation) {
 	in.requireOnlyOwnNamespace("default")
 }
 
-// requireOnlyOwnNamespace has a neighbor register the sidecar sample's URL, both as a card and as an endpoint.
+// requireOnlyOwnNamespace has a neighbor register the sidecar sample's URL.
 func (in *installation) requireOnlyOwnNamespace(ownJob string) {
-	const cause = "namespace not served"
-
 	books := in.books
 	neighbor := in.createNamespace()
-	url := "http://finance." + books.Namespace + ".svc"
-	agents := map[string]*harness.RemoteAgentBuilder{
-		"card":     neighbor.RemoteAgent(url),
-		"endpoint": neighbor.RemoteAgent("").Endpoint(url + "/a2a"),
-	}
+	agents := neighborAgents(neighbor, "http://finance."+books.Namespace+".svc")
 
 	books.Create(books.Reconciliation(ownJob).Agent("sidecar").Build())
 	for name, agent := range agents {
@@ -42,10 +38,18 @@ func (in *installation) requireOnlyOwnNamespace(ownJob string) {
 
 	in.requireOneTask(books.Namespace, ownJob)
 	for name := range agents {
-		neighbor.AwaitAgentReason(name, v1alpha1.ConditionReady, v1alpha1.ReasonAuthenticationFailed, cause)
-		d := neighbor.AwaitReason(name, v1alpha1.ReasonAuthenticationFailed, cause)
+		neighbor.AwaitAgentReason(name, v1alpha1.ConditionReady, v1alpha1.ReasonAuthenticationFailed, namespaceNotServed)
+		d := neighbor.AwaitReason(name, v1alpha1.ReasonAuthenticationFailed, namespaceNotServed)
 		if tasks := in.listTasks(books.Namespace, d); len(tasks) > 0 {
 			in.t.Errorf("the agent started the tasks %q for the neighbor, want none", tasks)
 		}
+	}
+}
+
+// neighborAgents returns both ways to register an agent's URL: as a card, and as an endpoint.
+func neighborAgents(neighbor *harness.Space, url string) map[string]*harness.RemoteAgentBuilder {
+	return map[string]*harness.RemoteAgentBuilder{
+		"card":     neighbor.RemoteAgent(url),
+		"endpoint": neighbor.RemoteAgent("").Endpoint(url + "/a2a"),
 	}
 }

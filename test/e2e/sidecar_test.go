@@ -37,14 +37,18 @@ func testIdleSidecar(in *installation) {
 	in.awaitRollouts(in.books.Namespace)
 }
 
-// testSidecarGuide follows docs/guides/deploy-an-agent.md. It replaces only the image and the namespace.
+// testSidecarGuide follows docs/guides/deploy-an-agent.md. It replaces only the image and the namespaces.
 func testSidecarGuide(in *installation) {
-	term := in.books.OpenTerminal()
+	term := in.books.OpenTerminal("delegation-operator-system", in.system)
 	in.setImageVariables(term)
 	term.Paste(fmt.Sprintf("ln -s %q/examples .", harness.Root(in.t)))
 	in.createGuideNamespace(term.Namespace)
 
 	term.Follow(harness.ReadGuide(in.t, harness.SidecarGuide)...)
+	term.Follow(harness.ReadGuide(in.t, harness.CertificateGuide)...)
+
+	term.Script(`bin/kubectl-delegation create hello -n accounting --agent finance --text Hello
+		kubectl wait -n accounting delegation/hello --for=condition=Delivered --timeout=2m`)
 }
 
 // requireDrain stops the sample's pod during a send. The task outlasts the send, and exists only in that pod's memory.

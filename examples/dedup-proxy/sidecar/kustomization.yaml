@@ -1,4 +1,4 @@
-# A component that adds the proxy to an agent's pod. See docs/guides/deploy-an-agent.md.
+# A component that adds the proxy to an agent's pod. See docs/guides/deploy-an-agent.md#add-the-sidecar.
 #
 # It expects one Deployment with one replica, whose first container is the agent and listens on 127.0.0.1:8090,
 # and one Service with targetPort 8080.

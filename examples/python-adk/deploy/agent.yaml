@@ -3,7 +3,9 @@ kind: Deployment
 metadata:
   name: clerk
 spec:
-  replicas: 1 # a second process would resume tasks that the first is still running
+  # One process at a time locks the agent's files, so the old pod has to stop before the next one starts.
+  replicas: 1
+  strategy: {type: Recreate, rollingUpdate: null}
   selector:
     matchLabels: {app.kubernetes.io/name: clerk}
   template:
@@ -11,22 +13,32 @@ spec:
       labels: {app.kubernetes.io/name: clerk}
     spec:
       automountServiceAccountToken: false
+      # Only this limits how long the agent may finish its open steps. Keep it longer than your slowest tool.
+      terminationGracePeriodSeconds: 600
+      # As process 1, Python would ignore a SIGTERM that arrives while it starts, and run for that whole period.
+      shareProcessNamespace: true
       securityContext:
         runAsNonRoot: true
+        fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: agent
         image: clerk
         env:
-        # The proxy expects the agent at this address, and replaces it in the agent card.
-        - {name: HOST, value: 127.0.0.1}
-        - {name: PORT, value: "8090"}
+        - name: POD_NAMESPACE
+          valueFrom:
+            fieldRef: {fieldPath: metadata.namespace}
+        - {name: HOST, value: 0.0.0.0}
+        - {name: PUBLIC_URL, value: "http://clerk.$(POD_NAMESPACE).svc"} # the Service, which the card advertises
         - {name: DATA, value: /data}
+        # The manager calls for every namespace. Serve only the RemoteAgents of these, separated by commas.
+        - {name: NAMESPACES, value: $(POD_NAMESPACE)}
         envFrom:
         - secretRef: {name: clerk} # OPENAI_API_KEY, and optionally OPENAI_BASE_URL, OPENAI_MODEL and SHOP_URL
-        # The kubelet can't reach loopback, so this probe goes through the proxy.
+        ports:
+        - {name: a2a, containerPort: 8000}
         readinessProbe:
-          httpGet: {path: /.well-known/agent-card.json, port: 8080}
+          httpGet: {path: /healthz, port: a2a}
           periodSeconds: 5
           timeoutSeconds: 5
         securityContext:
@@ -61,8 +73,9 @@ metadata:
   name: clerk
 spec:
   selector: {app.kubernetes.io/name: clerk}
+  publishNotReadyAddresses: true # without this, a mesh or an ingress sends no polls to a pod that is shutting down
   ports:
-  - {name: http, port: 80, targetPort: 8080} # the proxy's port
+  - {name: http, port: 80, targetPort: a2a}
 ---
 apiVersion: a2a.delegation.dev/v1alpha1
 kind: RemoteAgent

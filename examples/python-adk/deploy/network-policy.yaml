@@ -1,4 +1,4 @@
-# Any caller that reaches the agent can approve, so admit only the manager. The proxy refuses the calls that
+# Any caller that reaches the agent can approve, so admit only the manager. The agent refuses the calls that
 # the manager makes for other namespaces. See docs/guides/deploy-an-agent.md.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -15,10 +15,4 @@ spec:
       podSelector:
         matchLabels: {control-plane: controller-manager}
     ports:
-    - {protocol: TCP, port: 8080}
-  # The proxy's metrics.
-  - from:
-    - namespaceSelector:
-        matchLabels: {metrics: enabled}
-    ports:
-    - {protocol: TCP, port: 9090}
+    - {protocol: TCP, port: 8000}

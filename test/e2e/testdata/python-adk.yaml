@@ -1,4 +1,4 @@
-# The kustomization of the ADK example, with the images and the manager's namespace under test.
+# The kustomization of the ADK example, with the image and the manager's namespace under test.
 resources:
 - ../examples/python-adk/deploy
 patches:
@@ -10,7 +10,4 @@ patches:
 images:
 - name: localhost/clerk
   newName: ${REPOSITORY}/python-adk
-  newTag: "${TAG}"
-- name: localhost/delegation-operator
-  newName: ${REPOSITORY}/manager
   newTag: "${TAG}"

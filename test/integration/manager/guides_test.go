@@ -243,7 +243,7 @@ var scaffolds = map[string]scaffold{
 			exits 1 kubectl delegation reply bonus -n sales --as ann --approve
 			kubectl delegation reply bonus -n sales --as lea --approve --wait`,
 	},
-	"Deploy without a sidecar": {
+	"Suspend the agent for a deploy": {
 		setup: `finance-agent --listen 127.0.0.1:8102 --approval=false --delay 15s &>slow.log &
 			kubectl delete remoteagent finance
 			kubectl delegation agent add finance http://127.0.0.1:8102
