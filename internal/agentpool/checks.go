@@ -19,8 +19,8 @@ func (a *Agent) Ping(ctx context.Context, options agentclient.CallOptions) wire.
 	return a.share(ctx, a.state.pings, func() wire.Result { return a.Client.With(options).Ping(ctx) })
 }
 
-// CheckCard returns the result of a read of the card that began after CheckCard was called. The outcome is Absent if the
-// card has promised to deduplicate for a.Retention and no longer does, and otherwise Accepted.
+// CheckCard returns the result of a read of the card that began after CheckCard was called. The outcome is Absent if
+// the card has promised to deduplicate for a.Retention and no longer does, and otherwise Accepted.
 func (a *Agent) CheckCard(ctx context.Context, options agentclient.CallOptions) wire.Result {
 	return a.share(ctx, a.state.cardChecks, func() wire.Result { return a.readPromise(ctx, options) })
 }
