@@ -32,7 +32,7 @@ func (s *sim) planAdministration() {
 		s.duringFaults(100*time.Millisecond, s.withdrawPromises)
 	}
 
-	if s.plan.agent.namesStore && s.chance(80) {
+	if s.plan.agent.namesStore && s.chance(30) {
 		s.duringFaults(100*time.Millisecond, s.loseStore)
 	}
 

@@ -156,6 +156,9 @@ func (a *fakeAgent) receive(message wireMessage) (wire.Result, time.Duration) {
 	}
 
 	acceptance := a.accept(message, delay)
+	if a.plan.namesStore && a.sim.faulty(25) { // the loss matters most while a message is in doubt
+		a.sim.after(a.sim.between(time.Millisecond, time.Second), a.sim.loseStore)
+	}
 	return fault.applyTo(a.response(acceptance)), delay
 }
 

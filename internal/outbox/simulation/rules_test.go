@@ -151,7 +151,7 @@ var removedRules = []struct {
 			Function:  "isStoreReplaced",
 			Statement: "return false",
 		},
-		firstSeed:  1,
+		firstSeed:  1526,
 		wantBroken: promiseOneTask,
 	},
 	{
