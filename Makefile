@@ -84,14 +84,12 @@ lint: $(GOLANGCI_LINT) $(TOOLS)/ruff ## Run the linters.
 	cd pkg/idempotency && $(abspath $(GOLANGCI_LINT)) run
 	cd cmd/notifier && $(abspath $(GOLANGCI_LINT)) run --enable-only=$(NOTIFIER_LINTERS)
 
-# Each adapter is checked against the framework in its own environment.
-MYPY = MYPYPATH=examples/python:$(1) $(TOOLS)/mypy --cache-dir=$(BIN)/mypy-cache \
-	--python-executable=$(BIN)/venvs/$(1)/bin/python --disallow-untyped-defs --follow-imports=silent
+# This environment has the Python package with all of its extras, pytest and mypy.
+SDK_VENV := $(BIN)/venvs/sdk/python
 
 .PHONY: typecheck
-typecheck: $(TOOLS)/mypy $(BIN)/venvs/examples/python-adk/pyvenv.cfg $(BIN)/venvs/examples/python-langgraph/pyvenv.cfg ## Check the types of the Python adapters.
-	$(call MYPY,examples/python-adk) examples/python-adk/resume_adk_*.py
-	$(call MYPY,examples/python-langgraph) examples/python-langgraph/resume_langgraph
+typecheck: $(SDK_VENV)/pyvenv.cfg ## Check the types of the Python package.
+	cd sdk/python && $(abspath $(SDK_VENV))/bin/mypy --cache-dir=$(abspath $(BIN))/mypy-cache
 
 .PHONY: verify
 verify: generate manifests docs-api ## Check that generated files, go.mod and formatting are up to date.
@@ -146,11 +144,15 @@ lint-workflows: $(TOOLS)/actionlint $(TOOLS)/shellcheck ## Check the GitHub work
 
 .PHONY: test-all
 test-all: interop-deps $(if $(shell command -v micromamba),$(TOOLS)/argocd) $(if $(shell command -v npm),$(BROWSER_MODULES)) ## Run all tests: also crashes, installation, GitOps, the web UI, the proxy and other SDKs.
-	@$(MAKE) --no-print-directory test test-notifier test-library TEST_PACKAGES=./... TEST_SCOPE=
+	@$(MAKE) --no-print-directory test test-notifier test-library test-python TEST_PACKAGES=./... TEST_SCOPE=
 
 .PHONY: test-library
 test-library: ## Run the tests of pkg/idempotency with the oldest dependencies that it allows.
 	go -C pkg/idempotency test -vet=off -count=1 $(TEST_FLAGS) ./...
+
+.PHONY: test-python
+test-python: $(SDK_VENV)/pyvenv.cfg ## Run the tests of the Python package. PYTEST_FLAGS are added to pytest.
+	cd sdk/python && $(abspath $(SDK_VENV))/bin/pytest --numprocesses=auto -p no:cacheprovider $(PYTEST_FLAGS)
 
 .PHONY: test-notifier
 test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, which is a module of its own.
@@ -198,8 +200,9 @@ $(BIN)/formats/%/manager:
 	$(FEWER_COLLECTIONS) hack/build-format.sh $* $(@D)
 
 .PHONY: test-upgrade
-test-upgrade: control-plane build $(HELM) $(UPGRADE_FROM:%=$(BIN)/formats/%/manager) ## Run jobs with the commits of UPGRADE_FROM, upgrade as the docs say, and check that nothing is lost.
+test-upgrade: control-plane build $(HELM) $(SDK_VENV)/pyvenv.cfg $(UPGRADE_FROM:%=$(BIN)/formats/%/manager) ## Run jobs with the commits of UPGRADE_FROM, upgrade as the docs say, and check that nothing is lost.
 	go -C test/integration/install test -vet=off -count=1 -timeout=30m -parallel=200 -run TestUpgrade -upgrade-from='$(UPGRADE_FROM)' $(TEST_FLAGS)
+	go -C test/interop test -exec $(abspath hack/without-network.sh) -vet=off -count=1 -timeout=20m -run TestUpgrade -upgrade-from='$(UPGRADE_FROM)' $(TEST_FLAGS)
 
 .PHONY: test-browser
 test-browser: control-plane build $(BROWSER_MODULES) ## Run all checks of the web UI in Chromium, and write the screenshots of the docs.
@@ -273,6 +276,10 @@ bench-proxy: build ## Measure an agent with and without the deduplicating proxy.
 bench-clients: control-plane build build-notifier $(BIN)/venvs/examples/python-service/pyvenv.cfg ## Measure the plugin, the web UI, the notifier and the Python client against kubectl.
 	go run ./test/performance $(BENCH_FLAGS) clients
 
+.PHONY: bench-python
+bench-python: $(SDK_VENV)/pyvenv.cfg ## Measure the Python package against the same agent on its plain framework.
+	hack/without-network.sh $(SDK_VENV)/bin/python sdk/python/benchmark/compare.py $(BENCH_FLAGS)
+
 .PHONY: audit
 audit: $(AUDIT_TOOLS) ## Build all programs with the Go of releases, and check them for known vulnerabilities.
 	GOTOOLCHAIN=$(RELEASE_GO) $(MAKE) --no-print-directory build build-notifier BIN=dist/audit/bin
@@ -330,12 +337,15 @@ $(PYTHON_DIR)-%/bin/python3:
 # directory has a .python-version of its own.
 python-of = $(PYTHON_DIR)$(addprefix -,$(file < $(1)/.python-version))/bin/python3
 
+# The tests start these agents often, and each start would otherwise compile a framework.
+$(BIN)/venvs/sdk/% $(BIN)/venvs/examples/%: UV_FLAGS := --compile-bytecode
+
 # The program in DIRECTORY has its environment in bin/venvs/DIRECTORY. If that has our package, it follows the source.
 $(BIN)/venvs/%/pyvenv.cfg: %/requirements.txt | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
 	@$(MAKE) --silent $(call python-of,$*)
 	rm -rf $(@D)
 	$(TOOLS)/uv venv --quiet --python $(call python-of,$*) $(@D)
-	sed 's|^\./sdk/python|--editable &|' $< | $(TOOLS)/uv pip sync --quiet --python $(@D) -
+	sed 's|^\./sdk/python|--editable &|' $< | $(TOOLS)/uv pip sync --quiet $(UV_FLAGS) --python $(@D) -
 
 # FRAMEWORKS narrows interop-frameworks and interop-python to the agents in the directories with these names.
 FRAMEWORKS ?=
@@ -525,18 +535,6 @@ $(TOOLS)/yq: CONDA_PACKAGE := go-yq=4.53.2
 $(addprefix $(TOOLS)/,actionlint argocd cosign goreleaser redis-server ruff shellcheck syft uv weed yq): $(TOOLS)/%:
 	micromamba create --yes --quiet --prefix $(abspath $(BIN)/conda-forge-$*) --override-channels --channel conda-forge $(CONDA_PACKAGE)
 	@mkdir -p $(@D) && ln -sf ../conda-forge-$*/bin/$* $@
-
-# mypy can parse only the syntax of the Python that runs it.
-$(TOOLS)/mypy: | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
-	$(TOOLS)/uv venv --quiet --clear --python $(PYTHON_DIR)/bin/python3 $(BIN)/venvs/mypy
-	$(TOOLS)/uv pip install --quiet --python $(BIN)/venvs/mypy mypy==2.5.0
-	ln -sf ../venvs/mypy/bin/mypy $@
-
-# A release builds the wheel with this pinned backend, instead of the newest one that the package allows.
-$(TOOLS)/hatchling: | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
-	$(TOOLS)/uv venv --quiet --clear --python $(PYTHON_DIR)/bin/python3 $(BIN)/venvs/hatchling
-	$(TOOLS)/uv pip install --quiet --python $(BIN)/venvs/hatchling hatchling==1.33.0
-	ln -sf ../venvs/hatchling/bin/hatchling $@
 
 $(TOOLS)/kubectl-krew:
 	GOBIN=$(abspath $(@D)) go install sigs.k8s.io/krew/cmd/krew@v0.4.3

@@ -4,28 +4,12 @@
 package interop
 
 import (
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
-
-// TestPythonADKServesAnyAgent runs the adapter's own tests, which need no operator.
-func TestPythonADKServesAnyAgent(t *testing.T) {
-	requireAgent(t, adkExample.directory)
-	root := harness.Root(t)
-	checks := filepath.Join(root, "test/interop/testdata/any_agent_adk.py")
-	cmd := exec.CommandContext(t.Context(), pythonOf(t, adkExample.directory), checks)
-	cmd.Env = append(cmd.Environ(), "PYTHONPATH="+filepath.Join(root, adkExample.directory)+":"+filepath.Join(root, pythonExampleDirectory))
-
-	output, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Errorf("%s: %v\n%s", checks, err, output)
-	}
-}
 
 // TestPythonADKSupervisor runs the job of TestPythonAdapters in a sub-agent named "shop".
 func TestPythonADKSupervisor(t *testing.T) {
@@ -60,7 +44,7 @@ func TestPythonADKSupervisor(t *testing.T) {
 			s.killWhen("the shipment", func() bool { return s.shop.callsTo(shipLampPath) > 0 })
 
 			d := s.AwaitPhase("settle", v1alpha1.PhaseFailed)
-			assert.Contains(s.t, "message", harness.Ready(d).Message, "ship, a tool that isn't marked as safe to repeat")
+			assert.Contains(s.t, "message", harness.Ready(d).Message, "ship, which isn't marked as read-only or idempotent")
 			assert.Equal(s.t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{
 				{Name: "ship", InDoubt: 1},
 				{Name: "shop", InDoubt: 1},

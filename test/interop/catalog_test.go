@@ -14,6 +14,8 @@ type framework struct {
 	env         []string
 	// resumes is true if the agent continues its tasks after a restart.
 	resumes bool
+	// deduplicates is true if the agent needs no proxy for that.
+	deduplicates bool
 	// reportsTools is true if the agent's tasks show what its tools have returned, which spec.expect.tools needs.
 	reportsTools bool
 	// raisedCall is how a job lists a call that has raised an exception. It is empty unless the agent reports its tools.
@@ -39,21 +41,23 @@ var frameworks = []*framework{
 }
 
 var adkExample = &framework{
-	title:        "ADK Python, resuming",
+	title:        "ADK Python with our package",
 	directory:    "examples/python-adk",
 	program:      "agent.py",
 	mainPackage:  "google-adk",
 	resumes:      true,
+	deduplicates: true,
 	reportsTools: true,
 	raisedCall:   listedInDoubt,
 }
 
 var langGraphExample = &framework{
-	title:        "LangGraph, resuming",
+	title:        "LangGraph with our package",
 	directory:    "examples/python-langgraph",
 	program:      "agent.py",
 	mainPackage:  "langgraph",
 	resumes:      true,
+	deduplicates: true,
 	reportsTools: true,
 	raisedCall:   listedInDoubt,
 }

@@ -42,7 +42,7 @@ type scenario struct {
 
 // expected returns the outcome that a deployment must have.
 func (s *scenario) expected(d deployment) string {
-	if d.proxied && s.wantProxied != "" {
+	if (d.proxied || d.framework.deduplicates) && s.wantProxied != "" {
 		return s.wantProxied
 	}
 	if deviation, found := d.framework.deviations[s.id]; found {

@@ -54,7 +54,7 @@ func TestPythonGraphSupervisor(t *testing.T) {
 			s.killSupervisorWhen("the shipment", func() bool { return s.shop.callsTo(shipLampPath) > 0 }, env)
 
 			d := s.AwaitPhase("settle", v1alpha1.PhaseFailed)
-			assert.Contains(s.t, "message", harness.Ready(d).Message, "a call of ship, which isn't marked as safe to repeat")
+			assert.Contains(s.t, "message", harness.Ready(d).Message, "a call of ship, which isn't marked as read-only or idempotent")
 			assert.Equal(s.t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", InDoubt: 1}, {Name: "delegate", InDoubt: 1}})
 			assert.Same(s.t, "ship calls", s.shop.callsTo(shipLampPath), 1)
 		},
@@ -65,7 +65,7 @@ func TestPythonGraphSupervisor(t *testing.T) {
 			s.killSupervisorWhen("the shipment", func() bool { return s.shop.callsTo(shipLampPath) > 0 }, env)
 
 			d := s.AwaitPhase("settle", v1alpha1.PhaseFailed)
-			assert.Contains(s.t, "message", harness.Ready(d).Message, "a call of delegate, which isn't marked as safe to repeat")
+			assert.Contains(s.t, "message", harness.Ready(d).Message, "a call of delegate, which isn't marked as read-only or idempotent")
 			assert.Same(s.t, "ship calls", s.shop.callsTo(shipLampPath), 1)
 		},
 		"a kill in a sub-agent's model call repeats none of its tools, and approves nothing": func(s *settlement) {

@@ -27,7 +27,7 @@ const (
 	notifyPath = "/orders/17/notified"
 )
 
-// TestPythonExample checks what examples/python/README.md says about the agent behind the proxy.
+// TestPythonExample checks what examples/python/README.md says.
 func TestPythonExample(t *testing.T) {
 	requireAgent(t, pythonExampleDirectory)
 
@@ -56,7 +56,7 @@ func TestPythonExample(t *testing.T) {
 		assert.Equal(t, "bookings", e.shop.bookings(), map[string]int{})
 	})
 
-	t.Run("responses that are lost behind the proxy repeat no call", func(t *testing.T) {
+	t.Run("lost responses repeat no call", func(t *testing.T) {
 		t.Parallel()
 		e := startPythonExample(t)
 
@@ -65,7 +65,7 @@ func TestPythonExample(t *testing.T) {
 
 		e.awaitRefund()
 		e.AwaitPhase("m-lost-approval", v1alpha1.PhaseCompleted)
-		assert.Same(t, "messages to the agent", e.relay.Calls()["SendMessage"], 2)
+		assert.Same(t, "messages to the agent", e.relay.Calls()["SendMessage"], 4)
 		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 1)
 	})
 
@@ -162,7 +162,7 @@ func TestPythonExample(t *testing.T) {
 	})
 }
 
-// pythonExample is examples/python behind the proxy. A relay between the two loses marked responses.
+// pythonExample is examples/python. A relay in front of it loses marked responses.
 type pythonExample struct {
 	*harness.Space
 	t        *testing.T
@@ -190,9 +190,8 @@ func startPythonExample(t *testing.T) *pythonExample {
 	e.startAgent()
 	e.awaitListening()
 
-	proxy := harness.StartDedupProxy(t, e.relay.URL, "--store=memory", "--lookup=authoritative")
 	e.StartManager()
-	e.Create(e.RemoteAgent(proxy.URL).Build())
+	e.Create(e.RemoteAgent(e.relay.URL).Build())
 	return e
 }
 

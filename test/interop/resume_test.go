@@ -6,8 +6,6 @@ package interop
 import (
 	"io"
 	"net/http"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -32,7 +30,7 @@ func TestPythonAdaptersAfterACrash(t *testing.T) {
 
 			d := s.AwaitPhase("settle", v1alpha1.PhaseFailed)
 			assert.Same(s.t, "reason", d.Status.Reason(), v1alpha1.ReasonFailedAfterWork)
-			assert.Contains(s.t, "message", harness.Ready(d).Message, "a call of ship, which isn't marked as safe to repeat")
+			assert.Contains(s.t, "message", harness.Ready(d).Message, "a call of ship, which isn't marked as read-only or idempotent")
 			assert.Equal(s.t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", InDoubt: 1}})
 			assert.Same(s.t, "ship calls", s.shop.callsTo(shipLampPath), 1)
 		},
@@ -118,29 +116,14 @@ func TestPythonGraphReportsParallelCallsBeforeTheirResults(t *testing.T) {
 	assert.Equal(t, "reports", reports, []string{"tool_call", "tool_call", "tool_result", "tool_result"})
 }
 
-func TestPythonAdaptersDeclareReportedWorkOnlyIfItIsTrue(t *testing.T) {
-	for f, checks := range map[*framework]string{adkExample: "reported_work_adk.py", langGraphExample: "reported_work_langgraph.py"} {
-		t.Run(f.name()+" in its card", func(t *testing.T) {
-			requireAgent(t, f.directory)
-			s := newSettlement(t, f)
-
+func TestPythonAdaptersDeclareReportedWork(t *testing.T) {
+	runAtBothAdapters(t, map[string]func(*settlement){
+		"in the card": func(s *settlement) {
 			s.startAgent(s.program())
 
-			assert.Contains(t, "card", s.card(), v1alpha1.ReportedWorkExtensionURI)
-		})
-
-		t.Run(f.name()+" for other agents", func(t *testing.T) {
-			requireAgent(t, f.directory)
-			root := harness.Root(t)
-			cmd := exec.CommandContext(t.Context(), pythonOf(t, f.directory), filepath.Join(root, "test/interop/testdata", checks))
-			cmd.Env = append(cmd.Environ(), "PYTHONPATH="+filepath.Join(root, f.directory)+":"+filepath.Join(root, pythonExampleDirectory))
-
-			output, err := cmd.CombinedOutput()
-			if err != nil {
-				t.Errorf("%s: %v\n%s", checks, err, output)
-			}
-		})
-	}
+			assert.Contains(s.t, "card", s.card(), v1alpha1.ReportedWorkExtensionURI)
+		},
+	})
 }
 
 // card returns the agent's card, as JSON.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -49,6 +50,20 @@ func TestPythonTutorial(t *testing.T) {
 	r.follow(steps[cleanUp:])
 }
 
+// TestPythonMCPGuide follows docs/guides/mcp.md with each framework.
+func TestPythonMCPGuide(t *testing.T) {
+	for f, program := range map[*framework]string{adkExample: "adk_agent.py", langGraphExample: "langgraph_agent.py"} {
+		t.Run(f.name(), func(t *testing.T) {
+			requireAgent(t, f.directory)
+			r := startTutorial(t, "adk_agent.py", program)
+			r.term.Paste(fmt.Sprintf("ln -sfn %q .local/agent", strings.TrimSuffix(pythonOf(t, f.directory), "/bin/python")))
+			r.follow(harness.ReadSections(t, "docs/first-agent.md")[:2])
+
+			r.follow(harness.ReadSections(t, harness.MCPGuidePage))
+		})
+	}
+}
+
 // serveFaults returns a URL at which the client's tests cause faults. A response means that the fault is over.
 func serveFaults(t *testing.T, controlPlane controlplane.Options, agent *harness.ScriptedAgent) string {
 	controlPlane.Out = io.Discard
@@ -78,14 +93,15 @@ const writeServiceKubeconfig = `cp "$KUBECONFIG" .local/service.kubeconfig
 
 // tutorial is a running demo, and the terminal of its user.
 type tutorial struct {
+	t            *testing.T
 	space        *harness.Space
 	term         *harness.Terminal
 	controlPlane controlplane.Options
 	managerLog   string
 }
 
-// startTutorial does what make demo and pip do for a user.
-func startTutorial(t *testing.T) *tutorial {
+// startTutorial does what make demo and pip do for a user. replace has pairs of a page's text and the text to use.
+func startTutorial(t *testing.T, replace ...string) *tutorial {
 	t.Helper()
 
 	demo := startDemo(t)
@@ -94,7 +110,9 @@ func startTutorial(t *testing.T) *tutorial {
 	s := harness.NewClusterWith(config, harness.Nothing).Space(t)
 
 	_, agentPort, _ := strings.Cut(harness.FreeAddress(t), ":")
-	term := s.OpenTerminal(":8000", ":"+agentPort, "=8000", "="+agentPort, ".local/service/bin/python", servicePython)
+	replace = append(replace, ":8000", ":"+agentPort, "=8000", "="+agentPort, ".local/service/bin/python", servicePython)
+	replace = append(replace, "127.0.0.1:8200", "localhost:8200", "127.0.0.1:8001", "localhost:8001") // these ports are fixed
+	term := s.OpenTerminal(replace...)
 	_, modelPort, _ := strings.Cut(term.Localize("127.0.0.1:8100"), ":")
 	term.Paste(fmt.Sprintf(`ln -s %q/{examples,test} .
 		export PATH=$PWD/bin/conda-forge-python/bin:%q:$PATH PORT=%s`, harness.Root(t), testenv.Assets(t), modelPort))
@@ -104,6 +122,7 @@ func startTutorial(t *testing.T) *tutorial {
 	}
 
 	return &tutorial{
+		t:            t,
 		space:        s,
 		term:         term,
 		controlPlane: demo.Cluster,
@@ -140,13 +159,28 @@ func (r *tutorial) follow(sections []harness.Section) {
 	}
 }
 
+// requireExample requires that a page's Python is the end of one of the examples, which the page then runs.
+func (r *tutorial) requireExample(code string) {
+	programs, err := filepath.Glob(filepath.Join(harness.Root(r.t), "examples/python*/*.py"))
+	must(r.t, err)
+
+	for _, program := range programs {
+		content, err := os.ReadFile(program)
+		must(r.t, err)
+		if strings.HasSuffix(string(content), code) {
+			return
+		}
+	}
+	r.t.Errorf("no example ends with this code of the page:\n%s", code)
+}
+
 func (r *tutorial) run(block harness.Block) {
 	has := func(command string) bool { return strings.Contains(block.Code, command) }
 
 	switch {
 	case has("make demo"), has("pip install"), has("git+https"): // startTutorial has done that
-	case has("delegation_agent.client"): // the page shows the example, below its header
-		r.term.Paste("sed -n '/^import/,$p' examples/python-service/refund.py | diff - <(cat <<'END'\n" + block.Code + "END\n)")
+	case block.Language == "python":
+		r.requireExample(block.Code)
 	case has("kubectl delegation watch"): // it ends with the exit code 3
 		block.Code = "code=0\n" + strings.TrimSpace(block.Code) + " || code=$?\ntest $code = 3\n"
 		r.term.Run(block)

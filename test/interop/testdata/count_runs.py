@@ -6,15 +6,16 @@
 import functools
 import os
 import runpy
-import sys
 
 from google import adk
 
+from delegation_agent import idempotent
 
+
+@idempotent
 def count_run(callback_context):
     callback_context.state["runs"] = callback_context.state.get("runs", 0) + 1
 
 
 adk.Agent = functools.partial(adk.Agent, before_agent_callback=count_run)
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

@@ -5,7 +5,6 @@
 
 import os
 import runpy
-import sys
 
 from langchain import agents
 from langchain.agents.middleware import before_model
@@ -24,5 +23,4 @@ def create_trimming_agent(model, *, middleware, **options):
 
 
 agents.create_agent = create_trimming_agent
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

@@ -6,7 +6,6 @@
 import asyncio
 import os
 import runpy
-import sys
 
 from langchain import agents
 from langgraph.checkpoint.sqlite.aio import AsyncSqliteSaver
@@ -35,5 +34,4 @@ def create_failing_agent(model, *, tools, **options):
 
 AsyncSqliteSaver.aput_writes = put_and_announce
 agents.create_agent = create_failing_agent
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

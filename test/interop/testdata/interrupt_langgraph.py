@@ -5,7 +5,6 @@
 
 import os
 import runpy
-import sys
 
 from langchain import agents
 from langchain_core.tools import tool
@@ -13,7 +12,7 @@ from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.types import interrupt
 
 
-def create_graph(_model, *, tools, checkpointer, **_options):
+def create_graph(_model, *, tools, **_options):
     ship, refund = map(tool, tools)
 
     async def settle(_state):
@@ -22,9 +21,8 @@ def create_graph(_model, *, tools, checkpointer, **_options):
             await refund.ainvoke({"order": "desk"})
         return {"messages": [("ai", "Settled.")]}
 
-    return StateGraph(MessagesState).add_node(settle).add_edge(START, "settle").compile(checkpointer)
+    return StateGraph(MessagesState).add_node(settle).add_edge(START, "settle").compile()
 
 
 agents.create_agent = create_graph
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

@@ -1,26 +1,25 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Runs the program in AGENT, and kills it when a task has stored a reply, but still requires input."""
+"""Runs the program in AGENT, and kills it when a task has stored a reply, but hasn't begun to handle it."""
 
 import os
 import runpy
 import signal
-import sys
 
-from a2a.server.tasks import DatabaseTaskStore
-from a2a.types import TaskState
+from delegation_agent.server.supervisor import Supervisor
 
-save = DatabaseTaskStore.save
+start = Supervisor.start
+started = set()
 
 
-async def save_and_die(store, task, context):
-    await save(store, task, context)
-
-    if task.status.state == TaskState.TASK_STATE_INPUT_REQUIRED and not task.status.HasField("message"):
+def start_or_die(supervisor, task_id, *args, **options):
+    if task_id in started:
         os.kill(os.getpid(), signal.SIGKILL)
 
+    started.add(task_id)
+    start(supervisor, task_id, *args, **options)
 
-DatabaseTaskStore.save = save_and_die
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
+
+Supervisor.start = start_or_die
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

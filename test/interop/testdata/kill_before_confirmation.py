@@ -6,7 +6,6 @@
 import os
 import runpy
 import signal
-import sys
 
 from google.adk.sessions import DatabaseSessionService
 
@@ -21,5 +20,4 @@ async def append_or_die(service, session, event):
 
 
 DatabaseSessionService.append_event = append_or_die
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

@@ -1,7 +1,7 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Runs the program in AGENT, and kills it just before it stores a question that contains FATAL_QUESTION.
+"""Runs the program in AGENT, and kills it just before it stores its second question.
 
 At that moment the framework has recorded the question, but the task still ends with the reply to the previous one.
 """
@@ -9,22 +9,21 @@ At that moment the framework has recorded the question, but the task still ends 
 import os
 import runpy
 import signal
-import sys
 
-from a2a.server.tasks import DatabaseTaskStore
 from a2a.types import TaskState
 
-save = DatabaseTaskStore.save
+from delegation_agent.run import Run
+
+publish = Run.publish
 
 
-async def save_or_die(store, task, context):
-    is_asking = task.status.state == TaskState.TASK_STATE_INPUT_REQUIRED
-    if is_asking and os.environ["FATAL_QUESTION"] in str(task.status.message):
+def publish_or_die(run, update):
+    is_asking = hasattr(update, "status") and update.status.state == TaskState.TASK_STATE_INPUT_REQUIRED
+    if is_asking and run.message.message_id != run.task.history[0].message_id:
         os.kill(os.getpid(), signal.SIGKILL)
 
-    await save(store, task, context)
+    return publish(run, update)
 
 
-DatabaseTaskStore.save = save_or_die
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
+Run.publish = publish_or_die
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

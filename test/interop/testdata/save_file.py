@@ -10,7 +10,6 @@ import functools
 import os
 import runpy
 import signal
-import sys
 
 from google import adk
 from google.adk.sessions import DatabaseSessionService
@@ -37,5 +36,4 @@ if os.environ.get("FATAL_FILE"):
     DatabaseSessionService.append_event = append_and_die
 
 adk.Agent = functools.partial(adk.Agent, after_tool_callback=save_label)
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

@@ -6,7 +6,6 @@
 import json
 import os
 import runpy
-import sys
 
 from langchain import agents
 from langchain.agents.middleware import wrap_tool_call
@@ -28,5 +27,4 @@ def create_mcp_agent(model, *, middleware, **options):
 
 
 agents.create_agent = create_mcp_agent
-sys.path.insert(0, os.path.dirname(os.environ["AGENT"]))
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

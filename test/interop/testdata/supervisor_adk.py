@@ -3,19 +3,18 @@
 
 """Runs the ADK program in AGENT with its agent below a supervisor, which hands it the request.
 
-SUPERVISOR is "tool" for an AgentTool, or "single_turn" for a sub-agent. If UNMARKED is set, no tool is safe to repeat.
+SUPERVISOR is "tool" for an AgentTool, or "single_turn" for a sub-agent. If UNMARKED is set, no tool has a mark.
 """
 
-import importlib
 import os
 import runpy
-import sys
-from pathlib import Path
 
 from google import adk
 from google.adk.models import BaseLlm, LlmResponse
 from google.adk.tools.agent_tool import AgentTool
 from google.genai.types import ModelContent, Part
+
+import delegation_agent
 
 Agent = adk.Agent
 
@@ -34,11 +33,8 @@ def supervised(**options):
     return Agent(name="supervisor", model=model, sub_agents=[Agent(**options, mode="single_turn")])
 
 
-directory = Path(os.environ["AGENT"]).parent
-sys.path[:0] = [str(directory), str(directory.parent / "python")]
-
 if os.environ.get("UNMARKED"):
-    importlib.import_module("resume").safe_to_repeat = lambda tool: tool
+    delegation_agent.idempotent = lambda tool: tool
 
 adk.Agent = supervised
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

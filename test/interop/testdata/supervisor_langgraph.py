@@ -3,13 +3,11 @@
 
 """Runs the LangGraph program in AGENT as a sub-agent, inside the tool `delegate` of a supervisor.
 
-MARKED lists the tools that are safe to repeat. INTERRUPT_MODE is that of the sub-agent's approvals.
+MARKED lists the tools that are idempotent. INTERRUPT_MODE is that of the sub-agent's approvals.
 """
 
 import os
 import runpy
-import sys
-from pathlib import Path
 
 from langchain import agents
 from langchain.agents.middleware import HumanInTheLoopMiddleware
@@ -17,13 +15,10 @@ from langchain_core.language_models import BaseChatModel
 from langchain_core.messages import AIMessage, ToolMessage
 from langchain_core.outputs import ChatGeneration, ChatResult
 
-directory = Path(os.environ["AGENT"]).parent
-sys.path[:0] = [str(directory), str(directory.parent / "python")]
-
-import resume  # noqa: E402
+import delegation_agent
 
 create_agent = agents.create_agent
-mark = resume.safe_to_repeat
+mark = delegation_agent.idempotent
 
 
 def mark_if_listed(tool):
@@ -45,7 +40,7 @@ class Supervisor(BaseChatModel):
         return ChatResult(generations=[ChatGeneration(message=turn)])
 
 
-def create_supervisor(model, *, tools, checkpointer, **_options):
+def create_supervisor(model, *, tools, **_options):
     approvals = HumanInTheLoopMiddleware({"refund": True}, interrupt_mode=os.environ.get("INTERRUPT_MODE", "batched"))
     clerk = create_agent(model, tools=tools, middleware=[approvals])
 
@@ -55,9 +50,9 @@ def create_supervisor(model, *, tools, checkpointer, **_options):
         output = await clerk.ainvoke({"messages": [("user", request)]})
         return output["messages"][-1].text
 
-    return create_agent(Supervisor(), tools=[delegate], checkpointer=checkpointer)
+    return create_agent(Supervisor(), tools=[delegate])
 
 
-resume.safe_to_repeat = mark_if_listed
+delegation_agent.idempotent = mark_if_listed
 agents.create_agent = create_supervisor
 runpy.run_path(os.environ["AGENT"], run_name="__main__")

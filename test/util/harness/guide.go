@@ -26,14 +26,19 @@ const guideNamespace = "accounting"
 
 var manifestName = regexp.MustCompile(`^# (\S+\.yaml)\n`)
 
-// ReadGuides returns all sections of the how-to guides that have code.
+// MCPGuidePage needs Python, so make interop-python follows it.
+const MCPGuidePage = "docs/guides/mcp.md"
+
+// ReadGuides returns all sections of the other how-to guides that have code.
 func ReadGuides(t testing.TB) (sections []Section) {
 	t.Helper()
 	pages, err := fs.Glob(os.DirFS(Root(t)), "docs/guides/*.md")
 	must(t, err)
 
 	for _, page := range pages {
-		sections = append(sections, ReadSections(t, page)...)
+		if page != MCPGuidePage {
+			sections = append(sections, ReadSections(t, page)...)
+		}
 	}
 	return sections
 }

@@ -76,7 +76,7 @@ def _run_node(run: Callable[..., Events], node: BaseNode, *, ctx: Context, node_
     events = run(node, ctx=ctx, node_input=node_input)
     attempt = current_attempt.get(None)
     step = attempt and node_step(attempt, node, ctx)
-    return _as_step(attempt, step, events) if attempt and step else events
+    return _leaving_a_trace(_as_step(attempt, step, events)) if attempt and step else events
 
 
 @patch(BaseAgent, "run_async")
@@ -150,6 +150,18 @@ async def _as_step(attempt: Attempt, step: Step, events: Events) -> Events:
         except NodeInterruptedError:  # a child that it has started asks
             step.has_asked = True
             raise
+
+
+async def _leaving_a_trace(events: Events) -> Events:
+    """When a workflow of ADK 2.17 resumes, it runs each node again that has no event, as after returning None."""
+    is_silent = True
+    async with aclosing(events):
+        async for event in events:
+            is_silent = is_silent and bool(event.partial)
+            yield event
+
+    if is_silent:
+        yield Event()
 
 
 async def _run_callback(callback: Callable[..., Any], kind: str, title: str, mark: Mark, /, **arguments: Any) -> Any:

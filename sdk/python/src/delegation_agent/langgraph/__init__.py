@@ -21,7 +21,7 @@ from .adapter import GraphAdapter
 from .nodes import Graph
 from .storage import open_checkpoints
 
-__all__ = ["create_app", "serve", "trust_hints"]
+__all__ = ["Graph", "create_app", "serve", "trust_hints"]
 
 
 def serve(graph: Graph | Awaitable[Graph], *, description: str = "", **options: Unpack[server.Options]) -> None:

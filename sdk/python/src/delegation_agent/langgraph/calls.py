@@ -150,6 +150,8 @@ class CallLog:
         """Returns a future that is done once the report is stored. A call that continues after a question has one."""
         is_known = self._is_open(call["id"])
         is_continued = is_known and call["id"] not in self._crashed
+        if call["id"] in self._crashed and not step.mark.repeatable:  # its mark was removed
+            self.run.fail(interruption([step.title]))
         self._crashed.discard(call["id"])
 
         self._record("tool_call", dict(call))

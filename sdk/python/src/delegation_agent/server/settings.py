@@ -5,14 +5,16 @@
 
 import math
 import os
+import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
 _SERVICE_ACCOUNT_NAMESPACE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
+_RESOLVER = Path("/etc/resolv.conf")
 
 
 def is_in_pod() -> bool:
-    return "KUBERNETES_SERVICE_HOST" in os.environ
+    return bool(os.environ.get("KUBERNETES_SERVICE_HOST"))
 
 
 def _text(name: str, default: str = "") -> str:
@@ -34,6 +36,10 @@ def _namespaces() -> list[str]:
         return ["*"]
     if _SERVICE_ACCOUNT_NAMESPACE.exists():
         return [_SERVICE_ACCOUNT_NAMESPACE.read_text().strip()]
+
+    # The kubelet gives a pod a search domain such as shop.svc.cluster.local.
+    if _RESOLVER.exists() and (match := re.search(r"^search[ \t]+([a-z0-9-]+)\.svc\.", _RESOLVER.read_text(), re.M)):
+        return [match[1]]
 
     raise SystemExit("The pod doesn't know its namespace. Set NAMESPACES to those that may use the agent, or to *.")
 

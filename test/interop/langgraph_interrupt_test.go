@@ -4,28 +4,11 @@
 package interop
 
 import (
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
-	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
-
-func TestPythonGraphAdapterServesAnyGraph(t *testing.T) {
-	requireAgent(t, langGraphExample.directory)
-	root := harness.Root(t)
-	checks := filepath.Join(root, "test/interop/testdata/any_graph_langgraph.py")
-	modules := filepath.Join(root, langGraphExample.directory) + ":" + filepath.Join(root, pythonExampleDirectory)
-	cmd := exec.CommandContext(t.Context(), pythonOf(t, langGraphExample.directory), checks)
-	cmd.Env = append(cmd.Environ(), "PYTHONPATH="+modules)
-
-	output, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Errorf("%s: %v\n%s", checks, err, output)
-	}
-}
 
 func TestPythonGraphAsksABareInterrupt(t *testing.T) {
 	runAtLangGraph(t, map[string]func(*settlement){
