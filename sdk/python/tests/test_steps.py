@@ -17,6 +17,7 @@ from google.adk.plugins import BasePlugin
 from host import message, until
 from langchain.agents import create_agent
 from langchain.agents.middleware import AgentMiddleware, before_model, wrap_model_call
+from langchain_core.prompts import ChatPromptTemplate
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.types import interrupt
 
@@ -39,6 +40,14 @@ def graph_node_in_a_subgraph(work, mark):
         await work()
 
     return partial(langgraph.create_app, chain(("inner", chain(("transfer", mark(transfer))).compile())).compile())
+
+
+def end_of_a_chain(work, mark):
+    async def transfer(_answer):
+        await work()
+
+    node = ChatPromptTemplate(["Pay"]) | LangGraph.chat(Model()) | mark(transfer)
+    return partial(langgraph.create_app, chain(("transfer", node)).compile())
 
 
 def with_middleware(middleware):
@@ -108,7 +117,8 @@ def plugin(work, mark):
     return partial(adk.create_app, App(name="shop", root_agent=agent, plugins=[Payer("transfer")]))
 
 
-NODES = [graph_node, graph_node_in_a_subgraph, middleware_node, middleware_around_the_model, middleware_class]
+NODES = [graph_node, graph_node_in_a_subgraph, end_of_a_chain]
+NODES += [middleware_node, middleware_around_the_model, middleware_class]
 NODES += [workflow_function, custom_agent, callback("before_agent_callback")]
 CALLBACKS = [callback("before_model_callback"), callback("after_model_callback"), plugin]
 
@@ -163,6 +173,28 @@ async def test_a_drain_lets_a_step_finish(serve, build):
     await host.settle()
 
     assert (host.state, len(draining)) == ("COMPLETED", 1), host.text
+
+
+async def test_a_shutdown_doesnt_run_a_callback_that_the_resumed_agent_runs(serve):
+    async def begin_drain(_turn):
+        if not draining:
+            draining.append(asyncio.create_task(host.drain()))
+            await asyncio.sleep(0)
+
+    def pay():
+        """Pays."""
+
+    draining, emails = [], []
+    model = Adk.chat(Model(("pay", {}), before_turn=begin_drain))
+    agent = Agent(name="shop", model=model, tools=[pay], after_agent_callback=lambda **_: emails.append(1))
+    host = await serve(partial(adk.create_app, agent))
+    await host.deliver(message())
+    await (await until(lambda: draining))[0]
+
+    await host.restart()
+    await host.settle()
+
+    assert (host.state, emails) == ("COMPLETED", [1]), host.text
 
 
 @pytest.mark.parametrize("output", [None, "Paid."])

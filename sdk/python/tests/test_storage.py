@@ -47,7 +47,7 @@ def stored_texts(data):
     """Returns all rows of an agent's databases, and the names of its other files."""
     rows = [str(file) for file in data.glob("files/**/*") if file.is_file()]
     for path in data.glob("*.db"):
-        for [table] in query(path, "SELECT name FROM sqlite_schema WHERE type = 'table' AND name != 'user_states'"):
+        for [table] in query(path, "SELECT name FROM sqlite_schema WHERE type = 'table'"):
             rows += map(str, query(path, f"SELECT * FROM {table}"))
     return "\n".join(rows)
 

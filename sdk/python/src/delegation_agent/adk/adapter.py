@@ -77,12 +77,17 @@ class AppAdapter(Adapter):
 
     async def forget(self, context_id: str) -> None:
         for app_name, user_id in await self._sessions.owners_of(context_id):
+            # ADK makes up a user for each anonymous conversation. A real user's files and state outlive it.
+            is_anonymous = user_id == f"A2A_USER_{context_id}"
+
             scope = {"app_name": app_name, "user_id": user_id, "session_id": context_id}
             for filename in await self._files.list_artifact_keys(**scope):
-                if not filename.startswith("user:"):  # those belong to all of the user's conversations
+                if is_anonymous or not filename.startswith("user:"):
                     await self._files.delete_artifact(**scope, filename=filename)
 
             await self._sessions.delete_session(app_name, user_id, context_id)
+            if is_anonymous:
+                await self._sessions.delete_user_state(app_name, user_id)
 
     async def close(self) -> None:
         for runner in self._runners.values():

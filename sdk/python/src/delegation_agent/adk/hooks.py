@@ -172,7 +172,12 @@ async def _run_callback(callback: Callable[..., Any], kind: str, title: str, mar
         return await result if inspect.isawaitable(result) else result
 
     attempt = current_attempt.get(None)
-    if attempt is None or mark.repeatable or attempt.run.failure or attempt.run.has_ended:
+    if attempt is None or mark.repeatable:
+        return await invoke()
+
+    # ADK 2.17 also calls some callbacks to clean up. That is safe unless the task is going to resume.
+    attempt.run.database.require_open()
+    if attempt.run.failure or attempt.run.has_ended:
         return await invoke()
 
     async with recorded(

@@ -5,7 +5,7 @@
 
 from typing import Any
 
-from google.adk import Workflow
+from google.adk import Event, Workflow
 from google.adk.agents import BaseAgent, InvocationContext
 from google.adk.agents.context import Context
 from google.adk.tools import BaseTool
@@ -62,14 +62,24 @@ def agent_step(attempt: Attempt, agent: BaseAgent, parent: InvocationContext) ->
 
 
 def callback_step(attempt: Attempt, kind: str, title: str, arguments: dict[str, Any]) -> Step:
-    """A callback's place is its call, its event, or else the last thing that its agent has said."""
     context = next(value for name, value in arguments.items() if name.endswith("_context"))
-    author = getattr(context, "agent_name", None)
-    own_events = (event.id for event in reversed(context.session.events) if event.author == author and event.content)
+    agent = getattr(context, "agent_name", None)
 
-    place = getattr(context, "function_call_id", None) or getattr(arguments.get("event"), "id", None)
-    step_id = f"{kind}/{title}/{author}/{place or next(own_events, '')}"
+    step_id = f"{kind}/{title}/{agent}/{_place_of_callback(kind, context, arguments.get('event'))}"
     return _step(attempt, context.session.id, step_id, title, UNMARKED)
+
+
+def _place_of_callback(kind: str, context: Any, event: Event | None) -> str:
+    """Returns the callback's event or call, or else the last thing that its agent has said."""
+    if event:
+        return event.id
+    if call_id := getattr(context, "function_call_id", None):
+        return str(call_id)
+    if kind.startswith("before_agent"):  # ADK calls it again when the agent resumes
+        return ""
+
+    agent = getattr(context, "agent_name", None)
+    return next((said.id for said in reversed(context.session.events) if said.author == agent and said.content), "")
 
 
 def _step(attempt: Attempt, session_id: str, step_id: str, title: str, mark: Mark, *, is_call: bool = False) -> Step:

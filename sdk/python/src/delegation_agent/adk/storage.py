@@ -23,6 +23,7 @@ from ..storage.database import Database
 from .session import held_call_id, move_open_call_to_end, open_questions
 
 _OWNERS = text("SELECT app_name, user_id FROM sessions WHERE id = :id")
+_DELETE_USER_STATE = text("DELETE FROM user_states WHERE app_name = :app AND user_id = :user")
 _FIRST_NODE = text("""
     SELECT coalesce(nullif(event_data ->> '$.node_info.path', ''), event_data ->> '$.author') FROM events
     WHERE app_name = :app AND user_id = :user AND session_id = :id AND event_data ->> '$.author' != 'user'
@@ -86,6 +87,10 @@ class SessionStore(DatabaseSessionService):
         stored = await self._database.save(partial(super().append_event, session, event), OperationalError)
         move_open_call_to_end(session.events)
         return stored
+
+    async def delete_user_state(self, app_name: str, user_id: str) -> None:
+        async with self.db_engine.begin() as connection:
+            await connection.execute(_DELETE_USER_STATE, {"app": app_name, "user": user_id})
 
     async def owners_of(self, session_id: str) -> list[tuple[str, str]]:
         """Returns the app and the user of each session with an id."""

@@ -6,11 +6,14 @@
 import inspect
 from dataclasses import dataclass
 from functools import partial
+from itertools import takewhile
 from typing import Any
 
 from langchain.agents.middleware import AgentMiddleware
 from langchain_core.language_models import BaseLanguageModel
-from langchain_core.runnables import RunnableConfig, RunnableLambda
+from langchain_core.output_parsers import BaseOutputParser
+from langchain_core.prompts import BasePromptTemplate
+from langchain_core.runnables import RunnableBinding, RunnableConfig, RunnableLambda
 from langchain_core.tools import BaseTool
 from langgraph._internal._constants import CONFIG_KEY_CHECKPOINT_MAP, CONFIG_KEY_CHECKPOINT_NS, CONFIG_KEY_CHECKPOINTER
 from langgraph._internal._runnable import RunnableCallable, RunnableSeq
@@ -26,7 +29,7 @@ from ..steps import Step
 type Graph = CompiledStateGraph[Any, Any, Any, Any]
 
 # The steps of these are seen one by one, or have no side effect.
-_HARMLESS_TYPES = (Pregel, BaseTool, BaseLanguageModel, ChannelWrite)
+_HARMLESS_TYPES = (Pregel, BaseTool, BaseLanguageModel, BasePromptTemplate, BaseOutputParser)
 _LIBRARIES = ("langchain.", "langchain_core.", "langgraph.")
 
 # The closures of create_agent keep the chain of middleware in these variables.
@@ -53,12 +56,15 @@ class Place:
 
 def node_step(node: PregelExecutableTask) -> Step | None:
     """Returns None for a node without code of the user's own, such as a model's call or a ToolNode."""
-    action = node.proc.steps[0] if isinstance(node.proc, RunnableSeq) else node.proc
-    code = user_code(action)
-    if not code:
+    # A node is followed by the writers of its output. If it is a chain of runnables, LangGraph flattens that.
+    chain = node.proc.steps if isinstance(node.proc, RunnableSeq) else [node.proc]
+    actions = list(takewhile(lambda action: not ChannelWrite.is_writer(action), chain))
+    if not any(map(user_code, actions)):
         return None
 
-    unmarked = [part for part in code if not _is_marked(part)] if not mark_of(action).repeatable else []
+    unmarked = [
+        code for action in actions if not _is_marked(action) for code in user_code(action) if not _is_marked(code)
+    ]
     is_middleware = unmarked and isinstance(unmarked[0], AgentMiddleware)
     title = f"the middleware {unmarked[0].name}" if is_middleware else f"the node {node.name}"
 
@@ -77,6 +83,8 @@ def user_code(action: object) -> list[Any]:
             return []
         case RunnableCallable() | RunnableLambda() if _is_from_library(type(action)):
             return user_code(getattr(action, "func", None)) + user_code(getattr(action, "afunc", None))
+        case RunnableBinding():
+            return user_code(action.bound)
         case AgentMiddleware():
             is_from_decorator = type(action).__module__ == "langchain.agents.middleware.types"
             return [] if _is_from_library(type(action)) and not is_from_decorator else [action]

@@ -44,7 +44,7 @@ class Database:
 
     def write[T](self, transaction: Transaction[T], then: Callable[[T], object] | None = None) -> Future[T]:
         """Returns a future that is done once the transaction is durable. `then` runs before any later write."""
-        self._require_open()
+        self.require_open()
         return self._writer.submit(self._write, transaction, then)
 
     async def read[T](self, transaction: Transaction[T]) -> T:
@@ -54,12 +54,16 @@ class Database:
         """Makes a save in a framework's own database, and treats a failure like one of ours."""
         with ExitStack() as holds:
             while True:
-                self._require_open()
+                self.require_open()
                 try:
                     return await attempt()
                 except failure as error:
                     self._note_failure(holds, error)
                 await asyncio.sleep(RETRY_SECONDS)
+
+    def require_open(self) -> None:
+        if self._closing.is_set():
+            raise TaskEndedError("The agent is stopping.")
 
     def stop_writing(self) -> None:
         """Leaves the files as a crash would, so that a run that is canceled afterwards can resume."""
@@ -73,7 +77,7 @@ class Database:
     def _write[T](self, transaction: Transaction[T], then: Callable[[T], object] | None) -> T:
         with ExitStack() as holds:
             while True:
-                self._require_open()
+                self.require_open()
                 try:
                     result = _transact(self._write_connection, transaction)
                     break
@@ -91,10 +95,6 @@ class Database:
 
         with holds.pop_all():
             holds.enter_context(self.gate.closed())
-
-    def _require_open(self) -> None:
-        if self._closing.is_set():
-            raise TaskEndedError("The agent is stopping.")
 
     def _lock(self, path: Path) -> None:
         """A second process would resume tasks that the first is still running. The lock ends with the process."""
