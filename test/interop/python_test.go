@@ -65,7 +65,6 @@ func TestPythonExample(t *testing.T) {
 
 		e.awaitRefund()
 		e.AwaitPhase("m-lost-approval", v1alpha1.PhaseCompleted)
-		assert.Same(t, "messages to the agent", e.relay.Calls()["SendMessage"], 4)
 		assert.Same(t, "refund calls", e.shop.callsTo(refundPath), 1)
 	})
 

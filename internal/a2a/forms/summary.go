@@ -6,6 +6,7 @@ package forms
 import (
 	"cmp"
 	"regexp"
+	"slices"
 
 	"github.com/tidwall/gjson"
 )
@@ -20,11 +21,43 @@ var adkResponse = regexp.MustCompile(
 var kagentRejectionWithReason = regexp.MustCompile(
 	`^\{"decision_type":"reject","rejection_reason":"([^"\\]|\\.)+"\}$`)
 
-// ConfirmationSummary summarizes a reply to ADK or to kagent 0.10 as "approved", "rejected" or
+// middlewareDecision matches one decision for LangChain's HumanInTheLoopMiddleware.
+const middlewareDecision = `\{(?:"type":"approve"|(?:"message":"(?:[^"\\]|\\.)*",)?"type":"reject")\}`
+
+// langGraphDecisions matches the data that resumes one interrupt of that middleware, in either of its modes.
+var langGraphDecisions = regexp.MustCompile(
+	`^\{"resume":\{"[0-9a-f]{32}":(?:` + middlewareDecision +
+		`|\{"decisions":\[(?:` + middlewareDecision + `,?)+\]\})\}\}$`)
+
+// ConfirmationSummary summarizes a reply to ADK, LangGraph or kagent 0.10 as "approved", "rejected" or
 // "rejected: REASON". data holds the reply's data parts, separated by spaces. It returns "" if the parts contain
 // anything else, or if their decisions differ.
 func ConfirmationSummary(data string) string {
-	return cmp.Or(adkSummary(data), kagentSummary(data))
+	return cmp.Or(adkSummary(data), langGraphSummary(data), kagentSummary(data))
+}
+
+func langGraphSummary(data string) string {
+	if !langGraphDecisions.MatchString(data) {
+		return ""
+	}
+
+	answer := gjson.Get(data, "resume.*")
+	decisions := answer.Get("decisions").Array()
+	if len(decisions) == 0 {
+		decisions = []gjson.Result{answer}
+	}
+
+	first := decisions[0]
+	if slices.ContainsFunc(decisions, func(decision gjson.Result) bool { return decision.Raw != first.Raw }) {
+		return ""
+	}
+	if first.Get("type").Str == string(Approve) {
+		return "approved"
+	}
+	if reason := first.Get("message").Str; reason != "" {
+		return "rejected: " + reason
+	}
+	return "rejected"
 }
 
 func kagentSummary(data string) string {

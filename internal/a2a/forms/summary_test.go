@@ -14,6 +14,7 @@ func TestOnlyAPlainConfirmationIsDescribedInWords(t *testing.T) {
 		start     = `{"id":"a","name":"adk_request_confirmation","response":{"confirmed":`
 		approval  = start + "true}}"
 		rejection = start + "false}}"
+		resume    = `{"resume":{"0123456789abcdef0123456789abcdef":`
 	)
 
 	tests := map[string]struct {
@@ -36,6 +37,17 @@ func TestOnlyAPlainConfirmationIsDescribedInWords(t *testing.T) {
 				start + `false,"payload":{"rejection_reason":"Too late"}}}`,
 			want: "rejected: Too late",
 		},
+
+		"LangGraph's approvals have a summary": {
+			data: resume + `{"decisions":[{"type":"approve"},{"type":"approve"}]}}}`,
+			want: "approved",
+		},
+		"LangGraph's rejection of one call keeps its reason": {
+			data: resume + `{"message":"Too late","type":"reject"}}}`,
+			want: "rejected: Too late",
+		},
+		"LangGraph's mixed decisions have none": {data: resume + `{"decisions":[{"type":"approve"},{"type":"reject"}]}}}`},
+		"LangGraph's edit of a call has none":   {data: resume + `{"decisions":[{"edited_action":{},"type":"edit"}]}}}`},
 
 		"kagent's approval has a summary":  {data: `{"decision_type":"approve"}`, want: "approved"},
 		"kagent's rejection has a summary": {data: `{"decision_type":"reject"}`, want: "rejected"},

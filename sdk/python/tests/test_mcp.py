@@ -120,4 +120,4 @@ async def test_a_task_fails_if_the_server_lacks_a_configured_tool(serve, server)
 
     await host.send()
 
-    host.assert_failed("lacks wire")
+    host.assert_failed(f"names wire, which the MCP server at 127.0.0.1:{server.port} lacks")

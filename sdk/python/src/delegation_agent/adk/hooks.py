@@ -32,6 +32,7 @@ from ..storage.gate import wait
 from .attempt import Attempt, current_attempt, outer_step_id
 from .declaration import only_directs_work
 from .identity import agent_step, call_step, callback_step, node_step
+from .toolset import describe_toolset
 
 type Events = AsyncGenerator[Event]
 
@@ -96,17 +97,17 @@ async def _load_tools(
     if attempt is None:
         return await load(toolset, *args, **options)
 
-    name = type(toolset).__name__
     try:
         tools = await load(toolset, *args, **options)
     except Exception:
-        attempt.run.fail_later(f"The agent can't load the tools of its {name} (see the agent's log)")
+        attempt.run.fail_later(f"The agent can't load the tools of {describe_toolset(toolset)} (see the agent's log)")
         raise
 
     configured = toolset.tool_filter if isinstance(toolset.tool_filter, list) else []
     prefix = f"{toolset.tool_name_prefix}_" if toolset.tool_name_prefix else ""
     if missing := set(configured) - {tool.name.removeprefix(prefix) for tool in tools}:
-        attempt.run.fail_later(f"The agent's {name} lacks {min(missing)}. Check its server, and its tool_filter.")
+        source = describe_toolset(toolset)
+        attempt.run.fail_later(f"The agent's tool_filter names {min(missing)}, which {source} lacks. Check both.")
     return tools
 
 
@@ -119,9 +120,8 @@ def guard_plugin(plugin: BasePlugin) -> None:
         method = getattr(type(plugin), name, None)
         if name.endswith("_callback") and method and method is not default:
             mark = mark_of(plugin if mark_of(plugin).repeatable else method)
-            setattr(
-                plugin, name, partial(_run_callback, partial(method, plugin), name, f"the plugin {plugin.name}", mark)
-            )
+            title = f"the plugin {plugin.name}"
+            setattr(plugin, name, partial(_run_callback, partial(method, plugin), name, title, mark))
 
 
 async def _prepare_repeat(attempt: Attempt, step: Step, tool: BaseTool, is_inherited: bool) -> None:
@@ -180,9 +180,8 @@ async def _run_callback(callback: Callable[..., Any], kind: str, title: str, mar
     if attempt.run.failure or attempt.run.has_ended:
         return await invoke()
 
-    async with recorded(
-        attempt.run, callback_step(attempt, kind, title, arguments), inherited=attempt.run.is_inherited
-    ):
+    step = callback_step(attempt, kind, title, arguments)
+    async with recorded(attempt.run, step, inherited=attempt.run.is_inherited):
         return await invoke()
 
 

@@ -62,9 +62,8 @@ def node_step(node: PregelExecutableTask) -> Step | None:
     if not any(map(user_code, actions)):
         return None
 
-    unmarked = [
-        code for action in actions if not _is_marked(action) for code in user_code(action) if not _is_marked(code)
-    ]
+    code = [part for action in actions if not _is_marked(action) for part in user_code(action)]
+    unmarked = [part for part in code if not _is_marked(part)]
     is_middleware = unmarked and isinstance(unmarked[0], AgentMiddleware)
     title = f"the middleware {unmarked[0].name}" if is_middleware else f"the node {node.name}"
 
