@@ -53,7 +53,8 @@ func TestUpgradeOfPythonAgents(t *testing.T) {
 
 				s.startAgent(s.program())
 
-				s.AwaitPhase("interrupted", v1alpha1.PhaseInputRequired)
+				d := s.AwaitPhase("interrupted", v1alpha1.PhaseInputRequired)
+				assert.Same(t, "successful calls", d.Status.Tools[0].Succeeded, 1)
 				assert.Same(t, "ship calls", s.shop.callsTo(shipLampPath), 3)
 			})
 		}

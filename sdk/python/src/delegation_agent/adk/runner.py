@@ -7,7 +7,7 @@ On its own, ADK 2.17 treats a repeated request as a new turn, and completes the 
 """
 
 import logging
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing
 from typing import Any
 
@@ -17,6 +17,7 @@ from google.adk.sessions import Session
 
 from ..errors import describe_error, interruption
 from ..reports import task_messages
+from ..run import Run
 from .attempt import Attempt, current_attempt
 from .conversion import TAG
 from .ending import ending
@@ -53,10 +54,8 @@ class ResumingRunner(Runner):
             stored.append(question)
 
         # The first event is the message. The others may have a result or a question that didn't reach the task.
-        reported = {message.message_id for message in task_messages(run.task)}
-        for event in stored[1:]:
-            if event.id not in reported or event.long_running_tool_ids or event.actions.artifact_delta:
-                yield event
+        for event in _unreported(run, stored[1:]):
+            yield event
 
         if stored:
             invocation = _invocation(session, stored)
@@ -87,6 +86,22 @@ class ResumingRunner(Runner):
 
         tag = request["run_config"].custom_metadata[TAG]
         return session, [event for event in session.events if (event.custom_metadata or {}).get(TAG) == tag]
+
+
+def _unreported(run: Run, events: list[Event]) -> Iterator[Event]:
+    """Leaves out the events that the task has. One with a question or a file may have reached it only in part."""
+    messages = task_messages(run.task)
+    message_ids = {message.message_id for message in messages}
+
+    # An earlier adapter has given its messages random ids. Its calls would count twice.
+    parts = [part for message in messages for part in message.parts] if run.is_inherited else []
+    call_ids = {dict(part.data.struct_value).get("id") for part in parts}
+
+    for event in events:
+        calls = event.get_function_calls()
+        is_reported = event.id in message_ids or (calls and all(call.id in call_ids for call in calls))
+        if not is_reported or event.long_running_tool_ids or event.actions.artifact_delta:
+            yield event
 
 
 def _note_unfinished_calls(attempt: Attempt, invocation: list[Event]) -> None:
