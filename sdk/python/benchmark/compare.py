@@ -32,14 +32,12 @@ class Sample:
     cpu: float  # seconds for a job
     duration: float  # seconds for a job
     memory: float  # MiB at the process's peak
-    disk: float  # MB after all jobs
 
 
 @dataclass
 class Agent:
     pid: int
     port: int
-    data: Path
 
     def measure(self, calls: int, size: int) -> Sample:
         self.run_job(2, 100)  # loads what the framework imports lazily
@@ -51,8 +49,7 @@ class Agent:
         cpu, duration = self.cpu() - cpu, time.monotonic() - start
 
         peak = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[0]
-        disk = sum(file.stat().st_size for file in self.data.glob("*.db*"))
-        return Sample(cpu / jobs, duration / jobs, int(peak) / 1024, disk / 1e6)
+        return Sample(cpu / jobs, duration / jobs, int(peak) / 1024)
 
     def run_job(self, calls: int, size: int) -> None:
         """Waits for the result, which comes with the task's whole history."""
@@ -98,7 +95,7 @@ def running_agent(framework: str, variant: str, model_url: str) -> Iterator[Agen
                         log.seek(0)
                         raise RuntimeError(f"The agent hasn't started:\n{log.read()}")
                     time.sleep(0.1)
-                yield Agent(agent.pid, port, Path(data))
+                yield Agent(agent.pid, port)
             finally:
                 agent.kill()
 
@@ -121,7 +118,6 @@ def compare(framework: str, calls: int, size: int, rounds: int, model_url: str) 
         f"{plain.cpu:.2f} s | {package.cpu / plain.cpu:.2f}",
         f"{plain.memory:.0f} MiB | {package.memory / plain.memory:.2f}",
         f"{(package.duration - plain.duration) / calls * 1000:.1f} ms",
-        f"{package.disk / plain.disk:.2f}",
     ]
     return f"| {' | '.join(cells)} |"
 
@@ -134,8 +130,8 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     flags = parser.parse_args()
 
-    print("| framework | calls | result | plain CPU | ratio | plain memory | ratio | added to a call | disk ratio |")
-    print("|---|--:|--:|--:|--:|--:|--:|--:|--:|")
+    print("| framework | calls | result | plain CPU | ratio | plain memory | ratio | added to a call |")
+    print("|---|--:|--:|--:|--:|--:|--:|--:|")
     with running_model() as model_url:
         for framework, calls, size in itertools.product(flags.frameworks, flags.calls, flags.sizes):
             print(compare(framework, calls, size, flags.rounds, model_url), flush=True)

@@ -1,24 +1,23 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Sees whether an MCP server has answered. Importing it wraps ClientSession.call_tool, which both frameworks use.
+"""Sees whether an MCP server has answered. It wraps ClientSession.call_tool, which both frameworks use.
 
 Both turn a lost answer into a result for the model. The MCP SDK has middleware, but neither framework passes any to it.
 """
 
 from collections.abc import Awaitable, Callable
+from types import ModuleType
 from typing import Any
 
-from mcp import ClientSession, MCPError
-from mcp.shared.exceptions import SessionNotFoundError
-from mcp.types import INVALID_PARAMS, METHOD_NOT_FOUND, URL_ELICITATION_REQUIRED
+from wrapt import when_imported
+lazy from mcp import ClientSession, MCPError
+lazy from mcp.shared.exceptions import SessionNotFoundError
+lazy from mcp.types import INVALID_PARAMS, METHOD_NOT_FOUND, URL_ELICITATION_REQUIRED
 
 from .patches import patch
 from .run import Run, current_run
 from .steps import Step, current_step, idempotency_key
-
-# No other code proves anything: mcp 2.4 reports a gateway's 504 as INTERNAL_ERROR, and an HTML page as INVALID_REQUEST.
-_REFUSALS = (INVALID_PARAMS, METHOD_NOT_FOUND, URL_ELICITATION_REQUIRED)
 
 
 def require_server(run: Run, call: Step) -> None:
@@ -27,7 +26,6 @@ def require_server(run: Run, call: Step) -> None:
         run.fail_later(f"The agent can't reach the MCP server for {call.title}. Check the server and its credentials.")
 
 
-@patch(ClientSession, "call_tool")
 async def _call_tool(
     call_tool: Callable[..., Awaitable[Any]],
     session: ClientSession,
@@ -55,4 +53,12 @@ async def _call_tool(
 
 
 def _is_refusal(error: BaseException) -> bool:
-    return isinstance(error, SessionNotFoundError) or (isinstance(error, MCPError) and error.code in _REFUSALS)
+    """No other code proves anything: mcp 2.4 reports a gateway's 504 as INTERNAL_ERROR, and HTML as INVALID_REQUEST."""
+    if isinstance(error, SessionNotFoundError):
+        return True
+    return isinstance(error, MCPError) and error.code in (INVALID_PARAMS, METHOD_NOT_FOUND, URL_ELICITATION_REQUIRED)
+
+
+@when_imported("mcp")  # the SDK takes 30 MiB, which an agent without MCP tools can save
+def _watch(mcp: ModuleType) -> None:
+    patch(mcp.ClientSession, "call_tool")(_call_tool)
