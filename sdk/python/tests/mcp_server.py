@@ -13,7 +13,7 @@ import sys
 from mcp import MCPError
 from mcp.server.mcpserver import MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
-from mcp.types import INVALID_PARAMS, ToolAnnotations
+from mcp.types import INVALID_PARAMS, METHOD_NOT_FOUND, ToolAnnotations
 
 server = MCPServer("shop", log_level="CRITICAL")
 
@@ -28,6 +28,8 @@ async def work(fault, key=""):
             await asyncio.sleep(600)
         case "exit":
             os._exit(1)
+        case "404":  # what the client makes of a gateway's empty 404
+            raise MCPError(METHOD_NOT_FOUND, "Not Found")
         case "declined":
             raise ToolError("The card is declined.")
         case "invalid":

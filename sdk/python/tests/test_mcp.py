@@ -52,7 +52,9 @@ def calls_twice(tool, fault, **arguments):
     return Model(*[(tool, {"fault": fault, **arguments})] * 2)
 
 
-@pytest.mark.parametrize(("tool", "fault"), [("create", "slow"), ("create", "exit"), ("scale", "slow")])
+@pytest.mark.parametrize(
+    ("tool", "fault"), [("create", "slow"), ("create", "exit"), ("create", "404"), ("scale", "slow")]
+)
 async def test_a_call_whose_answer_is_lost_stays_open_and_fails_the_task(serve, framework, server, tool, fault):
     host = await serve(framework.mcp_agent(calls_twice(tool, fault), server.url))
 

@@ -13,7 +13,7 @@ from typing import Any
 from wrapt import when_imported
 lazy from mcp import ClientSession, MCPError
 lazy from mcp.shared.exceptions import SessionNotFoundError
-lazy from mcp.types import INVALID_PARAMS, METHOD_NOT_FOUND, URL_ELICITATION_REQUIRED
+lazy from mcp.types import INVALID_PARAMS, URL_ELICITATION_REQUIRED
 
 from .patches import patch
 from .run import Run, current_run
@@ -53,10 +53,10 @@ async def _call_tool(
 
 
 def _is_refusal(error: BaseException) -> bool:
-    """No other code proves anything: mcp 2.4 reports a gateway's 504 as INTERNAL_ERROR, and HTML as INVALID_REQUEST."""
+    """No other code proves anything, because mcp 2.4 makes them up for a gateway's 404, its 504 or its HTML page."""
     if isinstance(error, SessionNotFoundError):
         return True
-    return isinstance(error, MCPError) and error.code in (INVALID_PARAMS, METHOD_NOT_FOUND, URL_ELICITATION_REQUIRED)
+    return isinstance(error, MCPError) and error.code in (INVALID_PARAMS, URL_ELICITATION_REQUIRED)
 
 
 @when_imported("mcp")  # the SDK takes 30 MiB, which an agent without MCP tools can save
