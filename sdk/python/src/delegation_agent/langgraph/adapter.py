@@ -104,9 +104,12 @@ class _Execution:
         if (state.metadata or {}).get(TAG) != self.run.task.id:
             raise TaskError("A later task has taken over the conversation. Create a new job.")
 
+        writes = await self._writes()
+        await self._report_stored_results(writes)
+
         # A sub-agent may have used the reply before the crash. Only a run without it shows which question is open.
         if self.run.is_resumed or not follows_question(self.run.task):
-            await self._recover_from_crash()
+            self._recover_from_crash(writes)
             state = await self._run(None)
 
         command = resume_command(self.run.task, self.run.message, state.interrupts)
@@ -120,14 +123,15 @@ class _Execution:
                 raise
             return await self._run(None)  # the reply doesn't fit the interrupt's schema, so the graph asks again
 
-    async def _recover_from_crash(self) -> None:
-        """Fails the run if continuing could repeat a call or a node that has no mark."""
-        writes = await self._writes()
+    async def _report_stored_results(self, writes: list[Write]) -> None:
+        """A crash may have lost their reports, and the adapters of formats 1 and 2 sent them only at a task's end."""
         for write in writes:
             if write.key == "messages":
                 self.log.report_node_output(write.node_id, messages_in(write.value))
         await self.log.flush()
 
+    def _recover_from_crash(self, writes: list[Write]) -> None:
+        """Fails the run if continuing could repeat a call or a node that has no mark."""
         finished = finished_nodes(writes)
         self.log.recover_from_crash(finished)
 
