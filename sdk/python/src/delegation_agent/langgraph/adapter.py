@@ -17,7 +17,7 @@ from ..run import Run
 from ..server.adapter import Adapter
 from ..server.card import default_card
 from .calls import CallLog
-from .checkpoints import Write, finished_nodes, latest_checkpoint_id, messages_in, runs_again, task_writes
+from .checkpoints import Write, finished_nodes, latest_checkpoint_id, messages_in, runs_again
 from .declaration import reports_all_work
 from .ending import answer, close_unfinished_task
 from .grounds import last_words
@@ -25,10 +25,8 @@ from .hooks import current_log
 from .nodes import Graph
 from .parts import ATTACHMENTS, human_message
 from .questions import ask, follows_question, resume_command
-from .storage import CheckpointStore
+from .storage import TAG, CheckpointStore
 from .tokens import TokenCounter, current_counter
-
-TAG = "a2a_task"
 
 # This stops a model that loops after 50 calls, of which each takes up to three steps.
 RECURSION_LIMIT = 150
@@ -161,4 +159,4 @@ class _Execution:
         return await self.graph.aget_state(self.config)
 
     async def _writes(self) -> list[Write]:
-        return await task_writes(self.checkpoints, self.config)
+        return await self.checkpoints.task_writes(self.run.task)

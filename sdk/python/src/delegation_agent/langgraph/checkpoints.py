@@ -22,16 +22,6 @@ class Write:
     value: object
 
 
-async def task_writes(saver: BaseCheckpointSaver[Any], config: RunnableConfig) -> list[Write]:
-    """Returns a task's writes, oldest first. The state can't replace them: it has earlier tasks, and no sub-agents."""
-    steps = []
-    async for saved in saver.alist(config, filter=config["metadata"]):
-        place = saved.config["configurable"]
-        steps.append([Write(place["checkpoint_ns"], place["checkpoint_id"], *w) for w in saved.pending_writes or []])
-
-    return [write for step in reversed(steps) for write in step]
-
-
 async def latest_checkpoint_id(saver: BaseCheckpointSaver[Any], config: RunnableConfig) -> str | None:
     """Returns None if a task has stored nothing. Later checkpoints have greater ids, also in a sub-agent."""
     found = [saved async for saved in saver.alist(config, filter=config["metadata"], limit=1)]
