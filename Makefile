@@ -277,7 +277,7 @@ bench-clients: control-plane build build-notifier $(BIN)/venvs/examples/python-s
 	go run ./test/performance $(BENCH_FLAGS) clients
 
 .PHONY: bench-python
-bench-python: $(SDK_VENV)/pyvenv.cfg ## Measure the Python package against the same agent on its plain framework.
+bench-python: $(SDK_VENV)/pyvenv.cfg $(foreach name,adk langgraph,$(BIN)/venvs/examples/python-$(name)/pyvenv.cfg) ## Measure the Python package against the same agent on its plain framework.
 	hack/without-network.sh $(SDK_VENV)/bin/python sdk/python/benchmark/compare.py $(BENCH_FLAGS)
 
 .PHONY: audit

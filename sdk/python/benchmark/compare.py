@@ -8,7 +8,6 @@ import itertools
 import os
 import re
 import socket
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -16,40 +15,32 @@ import time
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import astuple, dataclass
+from dataclasses import dataclass
 from pathlib import Path
 
 import httpx
 
-HERE = Path(__file__).parent
+HERE = Path(__file__).resolve().parent
 
-# A small job runs several times, so that each sample has at least this many calls.
-MIN_CALLS = 50
+# An example's environment has one framework, like a user's. The A2A SDK would also load libraries of the other.
+VENVS = HERE.parents[2] / "bin/venvs/examples"
 
-
-@dataclass
-class Sample:
-    cpu: float  # seconds for a job
-    duration: float  # seconds for a job
-    memory: float  # MiB at the process's peak
+# Each variant runs as many jobs as make this many calls, and at least two.
+CALLS_PER_ROW = 200
 
 
 @dataclass
 class Agent:
     pid: int
     port: int
+    used_cpu: float = 0  # seconds for all measured jobs
+    duration: float = 0
 
-    def measure(self, calls: int, size: int) -> Sample:
-        self.run_job(2, 100)  # loads what the framework imports lazily
-        jobs = max(1, MIN_CALLS // calls)
-
+    def measure(self, calls: int, size: int) -> None:
         cpu, start = self.cpu(), time.monotonic()
-        for _ in range(jobs):
-            self.run_job(calls, size)
-        cpu, duration = self.cpu() - cpu, time.monotonic() - start
-
-        peak = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[0]
-        return Sample(cpu / jobs, duration / jobs, int(peak) / 1024)
+        self.run_job(calls, size)
+        self.duration += time.monotonic() - start
+        self.used_cpu += self.cpu() - cpu
 
     def run_job(self, calls: int, size: int) -> None:
         """Waits for the result, which comes with the task's whole history."""
@@ -64,6 +55,9 @@ class Agent:
     def cpu(self) -> float:
         fields = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def peak_mib(self) -> float:
+        return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[0]) / 1024
 
 
 CLIENT = httpx.Client(headers={"A2A-Version": "1.0"}, timeout=None, trust_env=False)
@@ -86,7 +80,7 @@ def running_agent(framework: str, variant: str, model_url: str) -> Iterator[Agen
 
     with tempfile.TemporaryDirectory() as data, tempfile.TemporaryFile("w+") as log:
         env = os.environ | {"DATA": data, "PORT": str(port), "OPENAI_BASE_URL": model_url, "OPENAI_API_KEY": "none"}
-        command = [sys.executable, str(HERE / "agent.py"), framework, variant]
+        command = [str(VENVS / f"python-{framework}/bin/python"), str(HERE / "agent.py"), framework, variant]
 
         with subprocess.Popen(command, env=env, stderr=log) as agent:
             try:
@@ -105,20 +99,25 @@ def listens(port: int) -> bool:
         return client.connect_ex(("127.0.0.1", port)) == 0
 
 
-def compare(framework: str, calls: int, size: int, rounds: int, model_url: str) -> str:
-    """Returns a row of the table. The variants alternate, and each sample has a new process."""
-    samples: dict[str, list[Sample]] = {"plain": [], "package": []}
-    for _, variant in itertools.product(range(rounds), samples):
-        with running_agent(framework, variant, model_url) as agent:
-            samples[variant].append(agent.measure(calls, size))
+def compare(framework: str, calls: int, size: int, model_url: str) -> str:
+    """Returns a row of the table. The variants take turns, so that both see the same machine."""
+    jobs = max(2, CALLS_PER_ROW // calls)
 
-    plain, package = (Sample(*map(statistics.median, zip(*map(astuple, s), strict=True))) for s in samples.values())
-    cells = [
-        f"{framework} | {calls} | {size // 1000} KB",
-        f"{plain.cpu:.2f} s | {package.cpu / plain.cpu:.2f}",
-        f"{plain.memory:.0f} MiB | {package.memory / plain.memory:.2f}",
-        f"{(package.duration - plain.duration) / calls * 1000:.1f} ms",
-    ]
+    with (
+        running_agent(framework, "plain", model_url) as plain,
+        running_agent(framework, "package", model_url) as package,
+    ):
+        for agent in (plain, package):
+            agent.run_job(2, 100)  # loads what the framework imports lazily
+        for agent in (plain, package) * jobs:
+            agent.measure(calls, size)
+
+        cells = [
+            f"{framework} | {calls} | {size // 1000} KB",
+            f"{plain.used_cpu / jobs:.2f} s | {package.used_cpu / plain.used_cpu:.2f}",
+            f"{plain.peak_mib():.0f} MiB | {package.peak_mib() / plain.peak_mib():.2f}",
+            f"{(package.duration - plain.duration) / jobs / calls * 1000:.1f} ms",
+        ]
     return f"| {' | '.join(cells)} |"
 
 
@@ -127,14 +126,13 @@ def main() -> None:
     parser.add_argument("--frameworks", nargs="+", default=["adk", "langgraph"])
     parser.add_argument("--calls", nargs="+", type=int, default=[5, 50, 200])
     parser.add_argument("--sizes", nargs="+", type=int, default=[2_000, 20_000], help="of a result, in bytes")
-    parser.add_argument("--rounds", type=int, default=3)
     flags = parser.parse_args()
 
     print("| framework | calls | result | plain CPU | ratio | plain memory | ratio | added to a call |")
     print("|---|--:|--:|--:|--:|--:|--:|--:|")
     with running_model() as model_url:
         for framework, calls, size in itertools.product(flags.frameworks, flags.calls, flags.sizes):
-            print(compare(framework, calls, size, flags.rounds, model_url), flush=True)
+            print(compare(framework, calls, size, model_url), flush=True)
 
 
 if __name__ == "__main__":
