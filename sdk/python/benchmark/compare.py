@@ -100,7 +100,7 @@ def listens(port: int) -> bool:
 
 
 def compare(framework: str, calls: int, size: int, model_url: str) -> str:
-    """Returns a row of the table. The variants take turns, so that both see the same machine."""
+    """Returns a row of the table. The variants alternate, so that both see the same machine."""
     jobs = max(2, CALLS_PER_ROW // calls)
 
     with (

@@ -1,7 +1,7 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""A model that answers at once. It calls read_log as often as its request says, and then stops. It prints its port."""
+"""A model that responds immediately. It calls read_log as often as its request says, and prints its port."""
 
 import json
 import re
