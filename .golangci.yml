@@ -147,6 +147,25 @@ linters:
           deny:
           - {pkg: github.com/delegation-dev/delegation-operator/internal/a2a/agentclient, desc: the client imports decode and not the reverse}
           - {pkg: github.com/delegation-dev/delegation-operator/internal/agentpool, desc: decode reads a response and knows nothing else about the agent}
+        only-the-list-imports-a-framework:
+          list-mode: lax
+          files:
+          - $all
+          - "!**/internal/a2a/frameworks/*.go"
+          - "!**/internal/a2a/dialect/**"
+          - "!$test"
+          deny:
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/a2a/dialect/, desc: ask internal/a2a/frameworks}
+        the-verdict-knows-no-framework:
+          list-mode: lax
+          files:
+          - "**/internal/expect/*.go"
+          - "**/internal/outbox/**"
+          - "!$test"
+          deny:
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/a2a/dialect, desc: read the normalized types of wire}
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/a2a/frameworks, desc: read the normalized types of wire}
+          - {pkg: github.com/delegation-dev/delegation-operator/internal/a2a/decode, desc: read the normalized types of wire}
         leaves-import-only-the-api:
           list-mode: lax
           files:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/outbox"
@@ -37,8 +38,8 @@ type outgoing struct {
 // setIntent records in a body what a reply means. written is the message before it was encoded.
 func (o outgoing) setIntent(body *outbox.Body, written v1alpha1.MessageTemplate) {
 	body.CancelsTask = o.cancelsTask
-	body.Rejection = o.sendsFalse || forms.IsRejection(written) || forms.IsRejection(o.Message)
-	body.LacksConsent = !body.Rejection && !forms.IsConsent(o.Message)
+	body.Rejection = o.sendsFalse || frameworks.IsRejection(written) || frameworks.IsRejection(o.Message)
+	body.LacksConsent = !body.Rejection && !frameworks.ReadMessage(o.Message).Consents()
 }
 
 // specToSend returns the spec from which the message is built. With an error, it returns as much of it as is known.
@@ -50,7 +51,7 @@ func (in *inputReader) specToSend(
 		return in.completeReply(ctx, agentLookup, envelope)
 	}
 
-	if forms.HasAnswer(spec.Message) {
+	if frameworks.HasAnswer(spec.Message) {
 		return spec, newInputError(v1alpha1.ReasonRejected, "a job can't answer a form",
 			"nothing was sent: spec.message has the answer to an agent's form, which only a reply may send. "+
 				"Create a Delegation with spec.continues while the question is open")
@@ -78,13 +79,13 @@ func (in *inputReader) completeReply(
 	}
 
 	question := &job.Status.Questions[index]
-	if !forms.HasPayload(spec.Message) || forms.RejectsInWords(spec.Message) {
+	if !frameworks.HasPayload(spec.Message) || forms.RejectsInWords(spec.Message) {
 		content, err := in.readForm(ctx, ref.Name, question)
 		if err != nil {
 			return spec, err
 		}
 
-		spec, err = in.encodeReply(ctx, spec, forms.ReadQuestion(question, job.Status.State, content), envelope)
+		spec, err = in.encodeReply(ctx, spec, frameworks.ReadQuestion(question, job.Status.State, content), envelope)
 		if err != nil {
 			return spec, err
 		}
@@ -92,7 +93,7 @@ func (in *inputReader) completeReply(
 
 	// A handwritten reply can approve the newest call even if the question's form has a way to name it.
 	mayMissItsCall := question.RejectOnly || !outbox.IsAloneInContext(record.Read(job), agentLookup)
-	if mayMissItsCall && forms.ApprovesNewestCall(spec.Message) {
+	if mayMissItsCall && frameworks.ReadMessage(spec.Message).ApprovesNewestCall {
 		return spec, newMisfitError(forms.ErrRejectOnly)
 	}
 	return spec, nil
@@ -114,7 +115,7 @@ func (in *inputReader) encodeReply(
 
 	// It is too late to withhold a rejection that may have been sent.
 	spec.cancelsTask = request.CancelsTask(spec.Message) && record.Read(in.delegation).IsUnsent()
-	if spec.cancelsTask || forms.HasPayload(spec.Message) {
+	if spec.cancelsTask || frameworks.HasPayload(spec.Message) {
 		return spec, nil
 	}
 
@@ -164,7 +165,7 @@ func newQuestionGoneError(ref *v1alpha1.QuestionReference) error {
 
 // readForm returns the stored request of a question's form. It returns nil if there is none, or if its content is lost.
 func (in *inputReader) readForm(ctx context.Context, job string, question *v1alpha1.Question) ([]byte, error) {
-	entry := forms.StoredRequest(question)
+	entry := frameworks.StoredRequest(question)
 	if entry == nil {
 		return nil, nil
 	}

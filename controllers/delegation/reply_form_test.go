@@ -9,6 +9,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
@@ -16,7 +17,7 @@ import (
 
 // An earlier format sent words to a bare interrupt as they were written. A replay needs the same body.
 func TestWordsInDoubtKeepTheirEncodingAtAnUntypedQuestion(t *testing.T) {
-	request := forms.Read(forms.ByFilename("langgraph-interrupts.json"), []byte(`[{"value":"To which city?"}]`))
+	request := forms.Read(frameworks.FormByFilename("langgraph-interrupts.json"), []byte(`[{"value":"To which city?"}]`))
 	envelope := record.Envelope{MessageID: "m-1", TaskID: "t-1", Encoding: record.LatestEncoding}
 
 	for _, text := range []string{"Lisbon", "approve", "42"} {

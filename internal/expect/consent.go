@@ -16,7 +16,7 @@ import (
 // lacksConsent reports whether a call was open during a question that got any other reply. Rejections are left to the
 // caller of [Check].
 func (r Response) lacksConsent(call toolCall) bool {
-	if r.Task == nil || call.askedForApproval {
+	if r.Task == nil || call.AskedForApproval {
 		return false
 	}
 
@@ -27,7 +27,7 @@ func (r Response) lacksConsent(call toolCall) bool {
 		})
 	}
 
-	for turn := call.firstTurn; turn < call.turn; turn++ {
+	for turn := call.FirstTurn; turn < call.Turn; turn++ {
 		if r.Task.UserMessages[turn].LacksConsent && !r.hasRecordedConsent(turn) {
 			return true
 		}
@@ -44,8 +44,8 @@ func (r Response) endsWithNoToCall() bool {
 	}
 
 	calls := r.work()
-	beganAfter := func(call toolCall) bool { return call.firstTurn == last }
-	wasOpen := func(call toolCall) bool { return call.stage == started || call.turn == last }
+	beganAfter := func(call toolCall) bool { return call.FirstTurn == last }
+	wasOpen := func(call toolCall) bool { return call.Stage == wire.CallStarted || call.Turn == last }
 
 	return !slices.ContainsFunc(calls, beganAfter) && slices.ContainsFunc(calls, wasOpen)
 }
@@ -59,41 +59,4 @@ func (r Response) hasRecordedConsent(index int) bool {
 		isAnswered := int(question.Number) == index-own && !question.Internal.NumberUncertain
 		return isAnswered && question.Reply != nil && !question.Reply.LacksConsent
 	})
-}
-
-// markSignInPlaceholders marks what a tool returns instead of doing its work while it lacks a credential. The tool
-// chooses those words itself, so only the request to sign in identifies them. The first inHistory reports are those of
-// the history; the turn of the others is unknown.
-func markSignInPlaceholders(reports []wire.ToolReport, inHistory int) {
-	// requests has the turns in which each call has asked for a sign-in, until their placeholders are found.
-	requests := map[string][]int{}
-	requestIDs := map[string]bool{} // a request may be both in the history and in an artifact
-	for _, report := range reports {
-		if id := report.Call.SignInFor; id != "" && !requestIDs[report.Call.ID] {
-			requestIDs[report.Call.ID] = true
-			requests[id] = append(requests[id], report.UserMessages)
-		}
-	}
-	if len(requests) == 0 {
-		return
-	}
-
-	// After a sign-in that has failed, the tool returns its placeholder again.
-	placeholders := map[callKey]string{}
-	for i, report := range reports {
-		if report.Result == nil {
-			continue
-		}
-
-		result := readResult(report)
-		turns := requests[result.id]
-		followsRequest := len(turns) > 0 && (i >= inHistory || turns[0] == report.UserMessages)
-		if followsRequest {
-			requests[result.id] = turns[1:]
-			placeholders[result.callKey] = result.value.Raw
-		}
-
-		placeholder, isKnown := placeholders[result.callKey]
-		reports[i].Placeholder = isKnown && placeholder == result.value.Raw
-	}
 }

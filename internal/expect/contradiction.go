@@ -5,9 +5,9 @@ package expect
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // This file checks a report of success for a job without spec.expect. The agent's word counts, unless the calls of its
@@ -21,7 +21,7 @@ func FindContradiction(listed []v1alpha1.ToolStatus, response Response) string {
 	if response.Task != nil && response.Task.HistoryTooLarge {
 		return "its history is too large for its calls to be checked"
 	}
-	if response.hasCallIn(awaitingApproval) {
+	if response.hasCallIn(wire.CallAwaitingApproval) {
 		return "a call that needed an approval has no result"
 	}
 	if response.endsWithNoToCall() {
@@ -43,27 +43,16 @@ func FindContradiction(listed []v1alpha1.ToolStatus, response Response) string {
 
 // HasSuccessfulCall reports whether a tool that does work has returned without an error.
 func (r Response) HasSuccessfulCall() bool {
-	return slices.ContainsFunc(r.work(), func(call toolCall) bool { return call.stage == returned && !call.failed })
+	return slices.ContainsFunc(r.work(), func(call toolCall) bool { return call.Stage == wire.CallReturned && !call.failed })
 }
 
 // work returns the calls without the framework's own steps, which can't make up for a failure before them.
 func (r Response) work() []toolCall {
-	return slices.DeleteFunc(slices.Clone(r.calls), toolCall.isFrameworkStep)
+	return slices.DeleteFunc(slices.Clone(r.calls), func(call toolCall) bool { return call.Role != wire.RoleTool })
 }
 
 // lastRound returns the calls that the model has made last.
 func lastRound(calls []toolCall) []toolCall {
-	first := slices.IndexFunc(calls, func(call toolCall) bool { return call.round == calls[len(calls)-1].round })
+	first := slices.IndexFunc(calls, func(call toolCall) bool { return call.Round == calls[len(calls)-1].Round })
 	return calls[max(first, 0):]
-}
-
-// adkSteps are the functions with which an agent of ADK 2.17 hands over, or gives a structured answer.
-var adkSteps = []string{"transfer_to_agent", "exit_loop", "set_model_response"}
-
-// langChainAnswer begins the result of the call with which a model gives a structured answer at LangChain 1.
-const langChainAnswer = "Returning structured response"
-
-func (c toolCall) isFrameworkStep() bool {
-	isADKStep := slices.Contains(adkSteps, c.name) || strings.HasPrefix(c.name, adkRequestPrefix)
-	return isADKStep || strings.HasPrefix(c.value.Str, langChainAnswer)
 }

@@ -32,7 +32,7 @@ func (r Response) data() []byte {
 		return object
 	}
 
-	for _, part := range slices.Backward(r.parts()) {
+	for _, part := range slices.Backward(r.Parts()) {
 		if part.Kind == "" && part.IsData() {
 			return part.Content
 		}

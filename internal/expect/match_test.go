@@ -9,8 +9,6 @@ import (
 	"reflect"
 	"slices"
 	"testing"
-
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 var matchCases = map[string]struct {
@@ -56,8 +54,8 @@ func FuzzMatches(f *testing.F) {
 		pattern := parsePattern(rawPattern)
 		got := matches(pattern, text)
 
-		if response := readReport(wire.ToolReport{Result: text}).object(); json.Valid(text) && !json.Valid(response) {
-			t.Errorf("the report %q has the response %q; want JSON", text, response)
+		if response := asObject(text); json.Valid(text) && !json.Valid(response) {
+			t.Errorf("the result %q has the response %q; want JSON", text, response)
 		}
 
 		var value any

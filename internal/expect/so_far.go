@@ -20,19 +20,19 @@ func CountToolsSoFar(spec *v1alpha1.JobSpec, response Response) []v1alpha1.ToolS
 		return nil
 	}
 
-	open := map[callKey]bool{}
+	open := map[wire.CallKey]bool{}
 	for _, call := range response.calls {
-		open[call.callKey] = call.stage == started
+		open[call.CallKey] = call.Stage == wire.CallStarted
 	}
 	lastRejection := response.lastRejections()
 
 	finished := slices.DeleteFunc(slices.Clone(response.calls), func(call toolCall) bool {
 		// A long-running tool of ADK returns a placeholder in its own words, and the question then repeats its call.
-		isAskedAgain := call.id != "" && open[call.callKey] && call.firstTurn == response.lastTurn()
-		isWaiting := call.stage == started || call.placeholder || isAskedAgain
+		isAskedAgain := call.ID != "" && open[call.CallKey] && call.FirstTurn == response.lastTurn()
+		isWaiting := call.Stage == wire.CallStarted || call.Placeholder || isAskedAgain
 
 		// A tool that asks for its own approval reports a rejection like any other result.
-		mayBeRejected := lastRejection[call.turn] >= call.firstTurn
+		mayBeRejected := lastRejection[call.Turn] >= call.FirstTurn
 
 		return isWaiting || mayBeRejected
 	})

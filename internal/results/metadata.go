@@ -14,7 +14,7 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 )
 
 const (
@@ -39,7 +39,7 @@ func boundedMetadata(text []byte) *apiextensionsv1.JSON {
 		return nil
 	}
 
-	for _, name := range wire.ModelCallUsageKeys(gjson.ParseBytes(text)) {
+	for _, name := range frameworks.ModelCallUsageKeys(gjson.ParseBytes(text)) {
 		delete(members, name)
 	}
 	if len(members) == 0 {

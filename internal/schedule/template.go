@@ -16,7 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/internal/expect"
 	"github.com/delegation-dev/delegation-operator/internal/message"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -76,7 +76,7 @@ func validateAnnotations(annotations map[string]string) error {
 
 // validateMessage checks that a run's message can be sent. Its inputs count as empty, because they may change.
 func validateMessage(run *v1alpha1.Delegation) error {
-	if forms.HasAnswer(run.Spec.Message) {
+	if frameworks.HasAnswer(run.Spec.Message) {
 		return errors.New("no run could be sent: spec.template.spec.message has the answer to an agent's form, " +
 			"which only a reply may send; remove that answer")
 	}

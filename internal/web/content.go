@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -91,7 +92,7 @@ func (f file) hasKind(kind wire.PartKind) bool {
 
 // Request returns the form request that the file stores. It is the zero Request for any other file.
 func (f file) Request() forms.Request {
-	form := forms.ByFilename(f.Name)
+	form := frameworks.FormByFilename(f.Name)
 	if form == nil || !f.Internal {
 		return forms.Request{}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 )
 
 // This file has an agent's form, the replies in words that users write for it, and the oracle for those.
@@ -261,7 +262,7 @@ func (w *world) replyInWords(name string, job *v1alpha1.Delegation, question *v1
 // asData adds the data part that the plugin would write to an approval, which the manager then sends as it is.
 func (w *world) asData(s *v1alpha1.DelegationSpec) {
 	question := w.get(books, "pay").Status.LatestQuestion()
-	request := forms.ReadQuestion(question, v1alpha1.TaskStateInputRequired, []byte(forms.StoredRequest(question).Text))
+	request := frameworks.ReadQuestion(question, v1alpha1.TaskStateInputRequired, []byte(frameworks.StoredRequest(question).Text))
 	encoded := mustGet(request.Encode(forms.Answer{Decision: forms.Approve}))
 	s.Message.Parts = append(s.Message.Parts, encoded.Parts...)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -59,13 +60,13 @@ func parseBody(req *request, resp response) parsedBody {
 		return parseNonJSON(resp)
 	}
 
-	envelope := decode.AsObject(value)
+	envelope := rawjson.AsObject(value)
 	errorMember := envelope.Get("error")
 	if answersOtherRequest(envelope, req) {
 		return parseOtherResponse(req, resp.status, errorMember)
 	}
 
-	hasError := len(decode.AsObject(errorMember)) > 0 || errorMember.Type == gjson.String
+	hasError := len(rawjson.AsObject(errorMember)) > 0 || errorMember.Type == gjson.String
 	// An empty object is a valid payload only outside JSON-RPC.
 	isBarePayload := value.IsObject() && (len(envelope) > 0 || req.id == "")
 
@@ -110,7 +111,7 @@ func parseNonJSON(resp response) parsedBody {
 }
 
 // answersOtherRequest reports whether envelope is a JSON-RPC response with a different id than the request.
-func answersOtherRequest(envelope decode.Object, req *request) bool {
+func answersOtherRequest(envelope rawjson.Object, req *request) bool {
 	if req.id == "" || !envelope.Has("id") {
 		return false
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/tidwall/gjson"
 
-	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 )
@@ -84,7 +85,7 @@ var protocolErrors = []protocolError{
 // parseError parses an error in JSON-RPC or AIP-193 format. If it isn't a protocol error, the err field of the result
 // is nil, and the HTTP status determines the outcome.
 func parseError(req *request, status int, value gjson.Result) parsedBody {
-	members := decode.AsObject(value)
+	members := rawjson.AsObject(value)
 
 	var details errorDetails
 	details.add(members.Get("data"))
@@ -120,10 +121,30 @@ func parseError(req *request, status int, value gjson.Result) parsedBody {
 	body.asksToResend = refusedForNow || sessionStarting
 
 	if req.isMessage() && body.hasError(wire.CodeInvalidParams) {
-		return reclassifyLangGraphOutage(req, body)
+		return reclassifyInvalidParams(req, body)
 	}
 	if body.err == nil {
 		body.err = classifyUnknownError(req, status, body.rpcCode, details.fromA2A)
+	}
+	return body
+}
+
+// reclassifyInvalidParams returns what an InvalidParams error for a message proves, given its text.
+func reclassifyInvalidParams(req *request, body parsedBody) parsedBody {
+	refusal := frameworks.ReadRefusal(body.text)
+	precedesStart := refusal.UnavailableAgent != ""
+
+	switch {
+	case precedesStart && req.forwarded:
+		// The proxy doesn't resend. It forgets a refused message, so that its client can.
+	case precedesStart && strings.HasSuffix(strings.TrimSuffix(req.url.Path, "/"), "/"+refusal.UnavailableAgent):
+		body.asksToResend = true
+	case precedesStart, refusal.MayHaveStarted:
+		// An error about another agent may be relayed from a sub-agent, after the agent's own work.
+		body.err = &protocolError{outcome: wire.Ambiguous, code: wire.CodeServerError}
+	case refusal.MayBeTemporary:
+		// With this code, a reply is repeated while a poll shows its question.
+		body.err = genericRefusal()
 	}
 	return body
 }
@@ -137,7 +158,7 @@ func hidesLostTask(req *request, body parsedBody) bool {
 
 // serverErrorText returns the human-readable text of an error in the format of A2A, FastAPI or RFC 9457.
 func serverErrorText(value gjson.Result) string {
-	members := decode.AsObject(value)
+	members := rawjson.AsObject(value)
 	firstInvalidField := members.Get("detail").Get("0.msg").Str
 
 	return cmp.Or(value.Str, members.Text("message"), members.Text("detail"), firstInvalidField, members.Text("title"))
@@ -222,14 +243,14 @@ const maxErrorDetails = 1000
 // add merges a list of details, or a single one, into d.
 func (d *errorDetails) add(value gjson.Result) {
 	count := 0
-	decode.Object{"details": value}.ForEach("details", func(detail gjson.Result) bool {
-		d.addOne(decode.AsObject(detail))
+	rawjson.Object{"details": value}.ForEach("details", func(detail gjson.Result) bool {
+		d.addOne(rawjson.AsObject(detail))
 		count++
 		return count < maxErrorDetails
 	})
 }
 
-func (d *errorDetails) addOne(detail decode.Object) {
+func (d *errorDetails) addOne(detail rawjson.Object) {
 	if inner := detail.Object("value"); inner != nil {
 		detail = inner // a google.protobuf.Struct
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -70,7 +71,7 @@ func ForwardedTask(body string) (string, v1alpha1.TaskState) {
 
 // decodeForwarded extracts the task id or the direct message from a payload.
 func decodeForwarded(payload gjson.Result) (result wire.Result, message string) {
-	members := decode.AsObject(payload)
+	members := rawjson.AsObject(payload)
 	nestedID, _ := decode.PeekTask(payload)
 	taskID := cmp.Or(
 		members.Object("task").Text("id"),

@@ -18,6 +18,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/egress"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -280,7 +281,7 @@ func validateInterface(iface v1alpha1.AgentInterface) error {
 // normalizeBinding returns the API's name for a binding, or "" if it is unknown. An empty name defaults to JSONRPC,
 // as in A2A 0.3.
 func normalizeBinding(name string) string {
-	switch strings.ReplaceAll(decode.NormalizeName(name), " ", "") {
+	switch strings.ReplaceAll(rawjson.NormalizeName(name), " ", "") {
 	case "", "jsonrpc", "jsonrpc2.0":
 		return bindingJSONRPC
 	case "http+json", "http/json", "httpjson", "rest":

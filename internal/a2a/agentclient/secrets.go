@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -260,7 +261,7 @@ func isValueOf(members []string, previous, separator string) bool {
 	if strings.Trim(separator, "\" \t\r\n") != ":" {
 		return false
 	}
-	return len(previous) <= decode.MaxName && slices.Contains(members, decode.NormalizeName(previous))
+	return len(previous) <= decode.MaxName && slices.Contains(members, rawjson.NormalizeName(previous))
 }
 
 // mayContain cheaply rules out most JSON, which has neither a secret nor an escape that could be part of one.
@@ -287,7 +288,7 @@ func mayContain(text string, secrets []string) bool {
 // parts are joined later.
 func maskAcrossParts(result *wire.Result, secrets []string) {
 	textsByKind := map[wire.PartKind][][]byte{}
-	for _, part := range allParts(result) {
+	for _, part := range result.Parts() {
 		if part.Text && part.Filename == "" {
 			textsByKind[part.Kind] = append(textsByKind[part.Kind], part.Content)
 		}
@@ -315,29 +316,23 @@ func maskLastWords(task *wire.Task, secrets []string) {
 }
 
 // maskInFiles overwrites secrets in the decoded parts. A file is encoded in base64 on the wire, which hides them there.
+// So does a member that is named like an ID, which a tool's result may have.
 func maskInFiles(result *wire.Result, secrets []string) {
-	for _, part := range allParts(result) {
+	var contents [][]byte
+	for _, part := range result.Parts() {
+		contents = append(contents, part.Content)
+		if part.Report != nil {
+			contents = append(contents, part.Report.Result)
+		}
+	}
+
+	for _, content := range contents {
 		for _, secret := range secrets {
-			if bytes.Contains(part.Content, []byte(secret)) {
-				maskJoined([][]byte{part.Content}, []string{secret})
+			if bytes.Contains(content, []byte(secret)) {
+				maskJoined([][]byte{content}, []string{secret})
 			}
 		}
 	}
-}
-
-// allParts returns the parts of the direct message, of the status message and of the artifacts, which share their
-// content with the result.
-func allParts(result *wire.Result) []wire.ArtifactPart {
-	parts := slices.Clone(result.DirectMessageParts)
-	if result.Task == nil {
-		return parts
-	}
-
-	parts = append(parts, result.Task.MessageParts...)
-	for _, artifact := range result.Task.Artifacts {
-		parts = append(parts, artifact.Parts...)
-	}
-	return parts
 }
 
 // maskJoined overwrites, in place, the secrets in the concatenation of texts with asterisks.

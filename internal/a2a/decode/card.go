@@ -12,7 +12,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -51,7 +52,7 @@ func AgentCard(document []byte) (*Card, error) {
 		return nil, err
 	}
 
-	root := AsObject(value)
+	root := rawjson.AsObject(value)
 	capabilities := root.Object("capabilities")
 	interfaces := decodeInterfaces(root)
 
@@ -75,7 +76,7 @@ func AgentCard(document []byte) (*Card, error) {
 	}
 
 	capabilities.ForEach("extensions", func(extension gjson.Result) bool {
-		card.addExtension(AsObject(extension))
+		card.addExtension(rawjson.AsObject(extension))
 		return len(card.Status.RequiredExtensions) < maxListItems
 	})
 
@@ -83,21 +84,21 @@ func AgentCard(document []byte) (*Card, error) {
 }
 
 // addExtension adds an extension to the card if the operator knows it or the agent requires it.
-func (c *Card) addExtension(extension Object) {
+func (c *Card) addExtension(extension rawjson.Object) {
 	uri := textutil.CleanLine(extension.Text("uri"))
 
-	switch uri {
-	case v1alpha1.DeduplicationExtensionURI:
+	switch {
+	case uri == v1alpha1.DeduplicationExtensionURI:
 		params := extension.Object("params")
 		c.Retention = decodeRetention(params)
 		c.Status.StoreID = decodeName(params.Get("storeId"))
-	case v1alpha1.ReportedWorkExtensionURI:
+	case uri == v1alpha1.ReportedWorkExtensionURI:
 		c.Status.ReportsAllWork = true
-	case forms.HITLExtension, forms.StructuredInputExtension:
+	case slices.Contains(frameworks.Vocabulary.Extensions, uri):
 		if !slices.Contains(c.Status.Internal.ActiveExtensions, uri) {
 			c.Status.Internal.ActiveExtensions = append(c.Status.Internal.ActiveExtensions, uri)
 		}
-	case langGraphExtension:
+	case slices.Contains(frameworks.Vocabulary.SingleTextExtensions, uri):
 		c.Status.Internal.SingleTextPart = true
 	default:
 		if uri != "" && extension.Get("required").Bool() {
@@ -107,7 +108,7 @@ func (c *Card) addExtension(extension Object) {
 }
 
 // decodeRetention returns the retention that the deduplication extension advertises, or zero if it is invalid.
-func decodeRetention(params Object) time.Duration {
+func decodeRetention(params rawjson.Object) time.Duration {
 	value, exists := params["retention"]
 	if !exists {
 		return defaultRetention
@@ -123,11 +124,11 @@ func decodeRetention(params Object) time.Duration {
 // decodeInterfaces returns the distinct interfaces of a card. A2A 1.0 lists them in supportedInterfaces. A2A 0.3
 // (section 5.5) uses url, preferredTransport and additionalInterfaces. A card may mix both styles, as the Go SDK's
 // does in TestSelectInterfaceOfTheSDKsCard.
-func decodeInterfaces(card Object) []v1alpha1.AgentInterface {
+func decodeInterfaces(card rawjson.Object) []v1alpha1.AgentInterface {
 	var interfaces []v1alpha1.AgentInterface
 	cardVersion := card.Get("protocolVersion").String()
 
-	add := func(entry Object, binding, defaultVersion string) {
+	add := func(entry rawjson.Object, binding, defaultVersion string) {
 		version := cmp.Or(cardVersion, defaultVersion)
 		if entry.Has("protocolBinding") {
 			// Only A2A 1.0 has this member. If the entry has no version, as in Microsoft Agent Framework 1.26, the Python
@@ -148,7 +149,7 @@ func decodeInterfaces(card Object) []v1alpha1.AgentInterface {
 
 	addAll := func(member, defaultVersion string) {
 		card.ForEach(member, func(element gjson.Result) bool {
-			entry := AsObject(element)
+			entry := rawjson.AsObject(element)
 			add(entry, cmp.Or(entry.Text("protocolBinding"), entry.Text("transport")), defaultVersion)
 			return len(interfaces) < maxInterfaces
 		})
@@ -170,14 +171,14 @@ func decodeInterfaces(card Object) []v1alpha1.AgentInterface {
 }
 
 // decodeSkills returns as many of the card's skills as fit in the status.
-func decodeSkills(card Object) []v1alpha1.Skill {
+func decodeSkills(card rawjson.Object) []v1alpha1.Skill {
 	defaultInputModes := decodeNames(card, "defaultInputModes")
 	defaultOutputModes := decodeNames(card, "defaultOutputModes")
 
 	var skills []v1alpha1.Skill
 	totalBytes := 0
 	card.ForEach("skills", func(element gjson.Result) bool {
-		skill := decodeSkill(AsObject(element))
+		skill := decodeSkill(rawjson.AsObject(element))
 		if skill.ID == "" {
 			return true
 		}
@@ -202,7 +203,7 @@ func decodeSkills(card Object) []v1alpha1.Skill {
 	return skills
 }
 
-func decodeSkill(skill Object) v1alpha1.Skill {
+func decodeSkill(skill rawjson.Object) v1alpha1.Skill {
 	name := decodeName(skill.Get("name"))
 
 	return v1alpha1.Skill{
@@ -217,7 +218,7 @@ func decodeSkill(skill Object) v1alpha1.Skill {
 }
 
 // decodeNames returns up to maxListItems non-empty names from a list member.
-func decodeNames(parent Object, member string) []string {
+func decodeNames(parent rawjson.Object, member string) []string {
 	var names []string
 	parent.ForEach(member, func(element gjson.Result) bool {
 		if name := decodeName(element); name != "" {

@@ -8,8 +8,5 @@
 // tolerate a deviation from the specification if its meaning is unambiguous. Responses are untrusted, so the size of
 // the decoded result is limited.
 //
-// The workarounds for a framework are in its quirks file, such as quirks_adk.go, and decodeResults applies them after
-// the standard decoding. Each names the version that needs it, and has a test with a response of the real framework in
-// testdata. The exception is WithoutPrivateState, which has to remove the frameworks' private state before the body is
-// parsed.
+// What a framework adds to the protocol comes from package frameworks.
 package decode

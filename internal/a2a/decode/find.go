@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 )
 
 // Agents and gateways nest a result in various ways. This file finds it, without decoding its content.
@@ -20,7 +21,7 @@ func HasTask(value gjson.Result) bool {
 
 // HasAgentMessage reports whether a value contains a message from the agent.
 func HasAgentMessage(value gjson.Result) bool {
-	return findObject(value, func(o Object) bool { return isAgentMessage(o, "") }) != nil
+	return findObject(value, func(o rawjson.Object) bool { return isAgentMessage(o, "") }) != nil
 }
 
 // HasArtifactUpdate reports whether the event of a stream contains an artifact update.
@@ -42,12 +43,12 @@ var wrappers = []string{"result", "response", "payload", "data", "task", "messag
 const maxWrapperDepth = 4
 
 // findObject searches a value and its wrappers for the outermost matching object. It returns nil if there is none.
-func findObject(value gjson.Result, matches func(Object) bool) Object {
+func findObject(value gjson.Result, matches func(rawjson.Object) bool) rawjson.Object {
 	return findWrapped(value, matches, maxWrapperDepth)
 }
 
-func findWrapped(value gjson.Result, matches func(Object) bool, depth int) Object {
-	candidate := AsObject(value)
+func findWrapped(value gjson.Result, matches func(rawjson.Object) bool, depth int) rawjson.Object {
+	candidate := rawjson.AsObject(value)
 	if candidate == nil || matches(candidate) {
 		return candidate
 	}
@@ -64,12 +65,12 @@ func findWrapped(value gjson.Result, matches func(Object) bool, depth int) Objec
 }
 
 // isTask reports whether an object has a usable string ID and a status with a state.
-func isTask(o Object) bool {
+func isTask(o rawjson.Object) bool {
 	return storableID(o.Text("id")) != "" && decodeState(o.Object("status").Get("state")) != ""
 }
 
 // isAgentMessage reports whether an object is a message from the agent, rather than an echo of the one that was sent.
-func isAgentMessage(o Object, sentID string) bool {
+func isAgentMessage(o rawjson.Object, sentID string) bool {
 	if hasUserRole(o) {
 		return false
 	}
@@ -84,13 +85,13 @@ func isAgentMessage(o Object, sentID string) bool {
 	return id != sentID && (parts.IsArray() || parts.IsObject())
 }
 
-func hasUserRole(message Object) bool {
+func hasUserRole(message rawjson.Object) bool {
 	const protobufRoleUser = "1"
 
 	role := message.Get("role")
 	return strings.HasSuffix(strings.ToLower(role.String()), "user") || role.Raw == protobufRoleUser
 }
 
-func isArtifactUpdate(event Object) bool {
+func isArtifactUpdate(event rawjson.Object) bool {
 	return event.Has("artifactUpdate") || event.Has("artifact")
 }

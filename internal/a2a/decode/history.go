@@ -4,97 +4,103 @@
 package decode
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// An agent may send its answer in status updates, and then end its turn without a message. That leaves the answer only
-// in the task's history. Gemini CLI's A2A server 0.25.2 does so, with one message for each fragment of the text.
+// history holds a task's own messages, in order. Only decodeHistory reads them from a response.
+type history []historyEntry
 
-// needsMessageFromHistory reports whether only the history can tell what the agent said at the end of its turn.
-func needsMessageFromHistory(task *wire.Task) bool {
-	if len(task.MessageParts) > 0 || isLangGraphInterrupt(task) {
-		return false
-	}
-
-	if task.State == v1alpha1.TaskStateCompleted {
-		// Otherwise, the artifacts are the result.
-		return len(task.Artifacts) == 0
-	}
-
-	// The history of a running or canceled task ends with mere progress, or with an obsolete question.
-	return task.State.Interrupted() || task.State == v1alpha1.TaskStateFailed || task.State == v1alpha1.TaskStateRejected
+type historyEntry struct {
+	message   gjson.Result
+	fromAgent bool
+	// turn is the number of the task's UserMessages up to and including this one.
+	turn int
+	// reports are those of an agent's message, once decodeEvidence has run.
+	reports []wire.ToolReport
 }
 
-// addMessageFromHistory makes the agent's last turn the task's message. It ignores the IDs of the messages, which an
-// agent may generate anew for each response.
-func (d *resultsDecoder) addMessageFromHistory(rawTask Object) {
-	var parts []wire.ArtifactPart
-	for _, message := range lastAgentTurn(rawTask, d.task.ID) {
-		if d.remaining == 0 {
-			break
-		}
-		parts = append(parts, d.decode(AsObject(message), "")...)
-	}
-
-	// The fragments form one text, even if each has different metadata.
-	for i := range parts {
-		parts[i].MetadataDigest = 0
-	}
-	if d.task.State.Interrupted() {
-		parts = canonicalizeData(parts, nil)
-	}
-
-	if !isQuestionInArtifacts(d.task, joinedPreview(parts)) {
-		d.setMessageFromHistory(parts)
-	}
-}
-
-func (d *resultsDecoder) setMessageFromHistory(parts []wire.ArtifactPart) {
-	d.task.Message = joinedPreview(parts)
-	d.task.MessageFromResult = false
-	d.task.MessageParts = parts
-	d.task.MessageFromHistory = len(parts) > 0
-}
-
-// isQuestionInArtifacts reports whether a task asks with its artifacts, because the text of its last turn adds nothing
-// to them. Otherwise, they may be mere tool output, even from an earlier turn.
-func isQuestionInArtifacts(task *wire.Task, turnText string) bool {
-	words := strings.TrimSpace(turnText)
-	addsNothing := words == "" || words == strings.TrimSpace(task.Message)
-	return task.State.Interrupted() && len(task.Artifacts) > 0 && addsNothing
-}
-
-// lastAgentTurn returns the messages that the agent has added to a task since the last user message, in order.
-func lastAgentTurn(rawTask Object, taskID string) []gjson.Result {
+// decodeHistory returns a task's history, and adds its message IDs and the digests of its user messages to task.
+func decodeHistory(rawTask rawjson.Object, task *wire.Task) history {
+	var entries history
 	// A history may list the same message twice. See TestDecodeUserMessages.
-	type identity struct{ id, parts string }
-	seen := map[identity]bool{}
+	seen := map[string]bool{}
 
-	var turn []gjson.Result
 	rawTask.ForEach("history", func(value gjson.Result) bool {
-		message := AsObject(value)
-		if owner := message.Text("taskId"); owner != "" && owner != taskID {
+		message := rawjson.AsObject(value)
+		id := strings.Clone(message.Get("messageId").String())
+
+		if owner := message.Get("taskId").String(); owner != "" && owner != task.ID {
+			if id != "" {
+				task.OtherTasksHistory = append(task.OtherTasksHistory, id)
+			}
 			return true
 		}
 
-		key := identity{id: message.Text("messageId"), parts: message.Get("parts").Raw}
-		if key.id != "" && seen[key] {
-			return true
+		if id != "" {
+			task.History = append(task.History, id)
 		}
-		seen[key] = true
+		if hasUserRole(message) && !seen[id] && storableID(id) != "" {
+			task.UserMessages = append(task.UserMessages, decodeUserMessage(message, id))
+			seen[id] = true
+		}
 
-		if message.Has("role") && !hasUserRole(message) {
-			turn = append(turn, value)
-		} else {
-			turn = nil
-		}
+		fromAgent := message.Has("role") && !hasUserRole(message)
+		entries = append(entries, historyEntry{message: value, fromAgent: fromAgent, turn: len(task.UserMessages)})
 		return true
 	})
 
+	return entries
+}
+
+// decodeUserMessage returns the content digests of a user message in a task's history.
+func decodeUserMessage(message rawjson.Object, id string) wire.UserMessage {
+	var texts []string
+	message.ForEach("parts", func(part gjson.Result) bool {
+		texts = append(texts, cmp.Or(part.Str, rawjson.AsObject(part).Text("text")))
+		return len(texts) < maxParts
+	})
+
+	// Users control the other metadata keys. Bypass the loose name matching and the member limit of the Object type,
+	// which would let them imitate or hide the operator's keys.
+	metadata := message.Get("metadata")
+	digest := func(key string) string { return storableID(metadata.Get(gjson.Escape(key)).Str) }
+
+	return wire.UserMessage{
+		ID: id,
+		Content: wire.Content{
+			Message: digest(v1alpha1.MessageDigestMetadataKey),
+			Inputs:  digest(v1alpha1.InputsDigestMetadataKey),
+			Text:    wire.DigestText(texts),
+		},
+	}
+}
+
+// lastAgentTurn returns the messages that the agent has added since the last user message, without repetitions.
+func (h history) lastAgentTurn() history {
+	type identity struct{ id, parts string }
+	seen := map[identity]bool{}
+
+	var turn history
+	for _, entry := range h {
+		message := rawjson.AsObject(entry.message)
+		key := identity{id: message.Text("messageId"), parts: message.Get("parts").Raw}
+		if key.id != "" && seen[key] {
+			continue
+		}
+		seen[key] = true
+
+		if entry.fromAgent {
+			turn = append(turn, entry)
+		} else {
+			turn = nil
+		}
+	}
 	return turn
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -29,14 +31,14 @@ type modelStep struct {
 }
 
 // decodeLastWords sets the LastWords of a task whose question is already decoded.
-func decodeLastWords(rawTask Object, task *wire.Task) {
-	question := rawTask.Object("status").Object("message")
+func (d *resultsDecoder) decodeLastWords(question rawjson.Object) {
+	task := d.task
 	questionText := messageText(question)
 
 	var step modelStep
-	turn := lastAgentTurn(rawTask, task.ID)
-	for _, value := range turn[max(0, len(turn)-maxParts):] {
-		message := AsObject(value)
+	turn := d.history.lastAgentTurn()
+	for _, entry := range turn[max(0, len(turn)-maxParts):] {
+		message := rawjson.AsObject(entry.message)
 		hasQuestionID := task.MessageID != "" && message.Text("messageId") == task.MessageID
 		if hasQuestionID {
 			continue
@@ -45,9 +47,13 @@ func decodeLastWords(rawTask Object, task *wire.Task) {
 		if text := messageText(message); text != questionText {
 			step.addText(text)
 		}
-		step.addReports(task, message)
+		for _, report := range entry.reports {
+			step.addReport(report)
+		}
 	}
-	step.addQuestion(question)
+	for _, report := range d.questionReports {
+		step.addRequest(report)
+	}
 
 	if step.isOver() {
 		return
@@ -65,11 +71,11 @@ func decodeLastWords(rawTask Object, task *wire.Task) {
 }
 
 // messageText joins the plain texts of a message, without thoughts, data and files.
-func messageText(message Object) string {
+func messageText(message rawjson.Object) string {
 	var text strings.Builder
 	message.ForEach("parts", func(value gjson.Result) bool {
-		part := AsObject(value)
-		if decodePartKind(part.Get("metadata")) == "" && !part.Has("filename") {
+		part := rawjson.AsObject(value)
+		if frameworks.PartKind(part.Get("metadata")) == "" && !part.Has("filename") {
 			text.WriteString(cmp.Or(value.Str, part.Text("text")))
 		}
 		return true
@@ -89,60 +95,39 @@ func (s *modelStep) addText(text string) {
 	s.texts = appendWholeText(s.texts, text)
 }
 
-func (s *modelStep) addReports(task *wire.Task, message Object) {
-	message.ForEach("parts", func(part gjson.Result) bool {
-		switch decodePartKind(part.Get("metadata")) {
-		case wire.PartToolCall:
-			s.addCall(ToolCall(part.Get("data")))
-		case wire.PartToolResult:
-			s.addResult(AsObject(part.Get("data")))
-		default:
-			s.hasResults = s.hasResults || langGraphToolReports(task, part).Exists()
-		}
-		return true
-	})
+func (s *modelStep) addReport(report wire.ToolReport) {
+	key := cmp.Or(report.ID, report.Name)
+
+	switch {
+	case report.Result != nil:
+		s.addResult(key)
+	case report.Stage == wire.CallAwaitingApproval, report.SignInFor != "":
+		s.addRequest(report)
+	case report.Name != "":
+		s.addCall(key)
+	}
 }
 
-func (s *modelStep) addCall(call wire.ToolCall) {
-	if call.NeedsApproval || call.SignInFor != "" {
-		s.addRequest(call)
-		return
+func (s *modelStep) addResult(key string) {
+	s.hasResults = true
+	if _, isKnown := s.hasReturned[key]; isKnown {
+		s.hasReturned[key] = true
 	}
-	if call.Name == "" {
-		return
-	}
+}
 
+func (s *modelStep) addCall(key string) {
 	if s.hasResults {
 		*s = modelStep{} // the model has moved on without a word
 	}
 	if s.hasReturned == nil {
 		s.hasReturned = map[string]bool{}
 	}
-	s.hasReturned[cmp.Or(call.ID, call.Name)] = false
+	s.hasReturned[key] = false
 }
 
-func (s *modelStep) addResult(result Object) {
-	s.hasResults = true
-
-	key := cmp.Or(result.Text("id"), result.Text("toolCallId"), result.Text("name"))
-	if _, isKnown := s.hasReturned[key]; isKnown {
-		s.hasReturned[key] = true
-	}
-}
-
-// addQuestion notes the calls that a status message asks about.
-func (s *modelStep) addQuestion(message Object) {
-	message.ForEach("parts", func(part gjson.Result) bool {
-		if decodePartKind(part.Get("metadata")) == wire.PartToolCall {
-			s.addRequest(ToolCall(part.Get("data")))
-		}
-		return true
-	})
-}
-
-func (s *modelStep) addRequest(call wire.ToolCall) {
+func (s *modelStep) addRequest(call wire.ToolReport) {
 	_, isKnown := s.hasReturned[cmp.Or(call.SignInFor, call.ID, call.Name)]
-	s.asksForCall = s.asksForCall || isKnown
+	s.asksForCall = s.asksForCall || (isKnown && call.Result == nil)
 }
 
 // isOver reports whether all that the step has called has returned, so that the question belongs to a later one.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -25,7 +26,7 @@ func Page(payload gjson.Result) (tasks []wire.Task, nextToken string, result wir
 
 	result = wire.Result{Outcome: wire.Accepted}
 	page.ForEach("tasks", func(value gjson.Result) bool {
-		task := decodeTask(AsObject(value))
+		task, _ := decodeTask(rawjson.AsObject(value))
 		tasks = append(tasks, task)
 		if task.ID == "" {
 			result = ambiguous(wire.CodeInvalidResponse, "the list contains a task without a usable id")
@@ -41,14 +42,14 @@ func Page(payload gjson.Result) (tasks []wire.Task, nextToken string, result wir
 var pageMembers = []string{"tasks", "nextpagetoken", "pagesize", "totalsize"}
 
 // pageObject returns the page in a payload, or nil if there is none.
-func pageObject(payload gjson.Result) Object {
-	hasTaskList := func(o Object) bool { return o.Get("tasks").IsArray() }
+func pageObject(payload gjson.Result) rawjson.Object {
+	hasTaskList := func(o rawjson.Object) bool { return o.Get("tasks").IsArray() }
 	if page := findObject(payload, hasTaskList); page != nil {
 		return page
 	}
 
 	// An empty page may omit its list. Accept that only if nothing else in the object is unexpected.
-	page := AsObject(payload)
+	page := rawjson.AsObject(payload)
 	for name := range page {
 		if !slices.Contains(pageMembers, name) {
 			return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -18,15 +19,15 @@ import (
 var knownPartTypes = []string{"", "text", "file", "data"}
 
 // partsContainer returns a message or artifact as an object. A bare string is treated as its only part.
-func partsContainer(value gjson.Result) Object {
+func partsContainer(value gjson.Result) rawjson.Object {
 	if value.Type == gjson.String {
-		return Object{"parts": value}
+		return rawjson.Object{"parts": value}
 	}
-	return AsObject(value)
+	return rawjson.AsObject(value)
 }
 
 // decodeParts decodes the parts of a message or artifact until it reaches the limit, and returns what is left of it.
-func decodeParts(container Object, limit int) (parts []wire.ArtifactPart, remaining int) {
+func decodeParts(container rawjson.Object, limit int) (parts []wire.ArtifactPart, remaining int) {
 	container.ForEach("parts", func(value gjson.Result) bool {
 		if value.IsObject() || value.Type == gjson.String {
 			decoded := decodePart(value)
@@ -49,7 +50,7 @@ func decodePart(value gjson.Result) []wire.ArtifactPart {
 	}
 
 	// A2A 0.3 nests the members of a file under "file". A2A 1.0 has them in the part itself.
-	part := AsObject(value)
+	part := rawjson.AsObject(value)
 	file := part.Object("file")
 	if file == nil {
 		file = part
@@ -70,7 +71,7 @@ func decodePart(value gjson.Result) []wire.ArtifactPart {
 }
 
 // decodeContents returns one part for each content member. It returns nil if the part is malformed or of unknown type.
-func decodeContents(part, file Object) []wire.ArtifactPart {
+func decodeContents(part, file rawjson.Object) []wire.ArtifactPart {
 	if !slices.Contains(knownPartTypes, cmp.Or(part.Text("kind"), part.Text("type"))) {
 		return nil
 	}
@@ -110,7 +111,7 @@ func decodeContents(part, file Object) []wire.ArtifactPart {
 
 // unwrapData removes the {"value": ...} wrapper in which the Go SDK sends non-object data over A2A 0.3. See
 // https://github.com/a2aproject/a2a-go/blob/v2.7.0/a2acompat/a2av0/conversions.go.
-func unwrapData(part Object, data gjson.Result) gjson.Result {
+func unwrapData(part rawjson.Object, data gjson.Result) gjson.Result {
 	if !part.Object("metadata").Get("data_part_compat").Bool() {
 		return data
 	}

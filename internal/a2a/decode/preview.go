@@ -9,6 +9,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -17,11 +19,11 @@ import (
 
 // messagePreview returns an excerpt of a message's text and data for display, omitting the model's thoughts.
 // Of a tool's call or result it shows only the name.
-func messagePreview(message Object, maxBytes int) string {
+func messagePreview(message rawjson.Object, maxBytes int) string {
 	var lines []string
 	message.ForEach("parts", func(value gjson.Result) bool {
-		part := AsObject(value)
-		if kind := decodePartKind(part.Get("metadata")); kind != "" {
+		part := rawjson.AsObject(value)
+		if kind := frameworks.PartKind(part.Get("metadata")); kind != "" {
 			if step := describeStep(kind, part.Get("data")); step != "" {
 				lines = append(lines, step)
 			}

@@ -8,24 +8,17 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 )
 
 // Some frameworks send their private state along with a task. Everyone who may read a job would see it, so it is
 // removed from each response before anything is decoded.
 
-// privateMembers are the names of the JSON members that hold such state. Don't add general words such as "password":
-// a credential may be the very result that the user has asked for.
-var privateMembers = []string{
-	// ADK for Python 2.17 sends each change to its session, which includes its client secret and its users' tokens.
-	"adk_actions",
-	// ADK's request for a credential includes the agent's own.
-	"rawAuthCredential", "raw_auth_credential", "exchangedAuthCredential", "exchanged_auth_credential",
-	// AG2 1.2 sends the agent's variables.
-	"ag2.context_update",
-}
-
-// WithoutPrivateState empties the privateMembers in a JSON text or an event stream, which may be truncated.
+// WithoutPrivateState empties the objects with such state in a JSON text or an event stream, which may be truncated.
 func WithoutPrivateState(text string) string {
+	privateMembers := frameworks.Vocabulary.PrivateMembers
 	if !slices.ContainsFunc(privateMembers, func(name string) bool { return strings.Contains(text, name) }) {
 		return text
 	}
@@ -53,16 +46,20 @@ func WithoutPrivateState(text string) string {
 	return out.String()
 }
 
-// publicMembers reduces a private object to what a user needs to sign in: the type and the link of an ADK credential.
+// publicMembers reduces a private object to the strings that a user needs.
 func publicMembers(private string) string {
-	credential := AsObject(gjson.Parse(private))
-
 	var members []string
-	if authType := credential.Get("authType"); authType.Type == gjson.String {
-		members = append(members, `"authType":`+authType.Raw)
-	}
-	if link := credential.Object("oauth2").Get("authUri"); link.Type == gjson.String {
-		members = append(members, `"oauth2":{"authUri":`+link.Raw+"}")
+
+	for _, path := range frameworks.Vocabulary.PublicPaths {
+		names := strings.Split(path, ".")
+		value := gjson.Parse(private)
+		for _, name := range names {
+			value = rawjson.AsObject(value).Get(name)
+		}
+
+		if value.Type == gjson.String {
+			members = append(members, `"`+strings.Join(names, `":{"`)+`":`+value.Raw+strings.Repeat("}", len(names)-1))
+		}
 	}
 
 	return "{" + strings.Join(members, ",") + "}"

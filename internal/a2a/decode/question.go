@@ -13,6 +13,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -25,7 +27,7 @@ const maxParsedBytes = 256 << 10
 //
 // If the question uses a known form, the form's request becomes the first part of the message. The question digest
 // covers parts but not metadata, so an agent could otherwise change a tool's arguments after the user reviewed them.
-func decodeQuestion(rawTask Object, task *wire.Task) {
+func decodeQuestion(rawTask rawjson.Object, task *wire.Task) {
 	question := newFormQuestion(rawTask)
 	form, request := matchForm(question)
 
@@ -64,9 +66,9 @@ func isToolCall(part wire.ArtifactPart) bool {
 }
 
 // newFormQuestion extracts the pieces of a task in which forms look for a request.
-func newFormQuestion(rawTask Object) *forms.Question {
+func newFormQuestion(rawTask rawjson.Object) *forms.Question {
 	message := rawTask.Object("status").Object("message")
-	artifact := rawTask.lastObject("artifacts")
+	artifact := rawTask.LastObject("artifacts")
 
 	return &forms.Question{
 		Metadata:     message.Get("metadata"),
@@ -77,10 +79,10 @@ func newFormQuestion(rawTask Object) *forms.Question {
 	}
 }
 
-func dataParts(container Object) []forms.Part {
+func dataParts(container rawjson.Object) []forms.Part {
 	var parts []forms.Part
 	container.ForEach("parts", func(value gjson.Result) bool {
-		if part := AsObject(value); part.Has("data") {
+		if part := rawjson.AsObject(value); part.Has("data") {
 			parts = append(parts, forms.Part{Data: part.Get("data"), Metadata: part.Get("metadata")})
 		}
 		return len(parts) < maxParts
@@ -91,7 +93,7 @@ func dataParts(container Object) []forms.Part {
 
 // matchForm returns the first form that recognizes the question, and its request. Both are nil for a plain question.
 func matchForm(question *forms.Question) (forms.Form, []byte) {
-	for _, form := range forms.All {
+	for _, form := range frameworks.Vocabulary.Forms {
 		request := form.Find(question)
 		if request != "" {
 			return form, sortMembers(compactJSON(request))

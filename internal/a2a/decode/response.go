@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -39,12 +40,12 @@ func TaskResult(value gjson.Result, taskID string) wire.Result {
 		return InvalidResult(value)
 	}
 
-	task := decodeTask(rawTask)
+	task, entries := decodeTask(rawTask)
 	if taskID != "" && task.ID != taskID {
 		return taskMismatchResult(taskID, task.ID)
 	}
 
-	decodeResults(rawTask, &task)
+	decodeResults(rawTask, &task, entries)
 	return wire.Result{Outcome: wire.Accepted, Task: &task}
 }
 
@@ -54,7 +55,7 @@ func decodeTaskOrMessage(value gjson.Result, sentID string) wire.Result {
 		return TaskResult(value, "")
 	}
 
-	message := findObject(value, func(o Object) bool { return isAgentMessage(o, sentID) })
+	message := findObject(value, func(o rawjson.Object) bool { return isAgentMessage(o, sentID) })
 	if message == nil {
 		return InvalidResult(value)
 	}
@@ -64,7 +65,7 @@ func decodeTaskOrMessage(value gjson.Result, sentID string) wire.Result {
 
 // decodeDirectMessage decodes a message that the agent returned instead of a task. If the message references a task,
 // the result contains both.
-func decodeDirectMessage(message Object) wire.Result {
+func decodeDirectMessage(message rawjson.Object) wire.Result {
 	var metadata resultMetadata
 	metadata.add(message, "")
 
@@ -124,7 +125,7 @@ func taskMismatchResult(requestedID, returnedID string) wire.Result {
 // InvalidResult returns an Ambiguous result that explains why a value is neither a task nor a message.
 func InvalidResult(value gjson.Result) wire.Result {
 	has := func(member string) bool {
-		return findObject(value, func(o Object) bool { return o.Has(member) }) != nil
+		return findObject(value, func(o rawjson.Object) bool { return o.Has(member) }) != nil
 	}
 
 	switch {

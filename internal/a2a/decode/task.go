@@ -14,13 +14,14 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // decodeTask decodes the IDs, status and history of a task (A2A 1.0, section 4.1.1; A2A 0.3, section 6.1). Its results
 // are left to decodeResults.
-func decodeTask(rawTask Object) wire.Task {
+func decodeTask(rawTask rawjson.Object) (wire.Task, history) {
 	status := rawTask.Object("status")
 	task := wire.Task{
 		ID:        storableID(rawTask.Text("id")),
@@ -30,59 +31,8 @@ func decodeTask(rawTask Object) wire.Task {
 		Message:   messagePreview(partsContainer(status.Get("message")), maxPreview),
 	}
 
-	task.UnreliableCompletion = hasUnreliableCompletion(&task)
-
-	decodeHistory(rawTask, &task)
-	return task
-}
-
-// decodeHistory adds the message IDs in a task's history, and the digests of its user messages, to task.
-func decodeHistory(rawTask Object, task *wire.Task) {
-	// A history may list the same message twice. See TestDecodeUserMessages.
-	seen := map[string]bool{}
-
-	rawTask.ForEach("history", func(value gjson.Result) bool {
-		message := AsObject(value)
-		id := strings.Clone(message.Get("messageId").String())
-		if id == "" {
-			return true
-		}
-
-		if owner := message.Get("taskId").String(); owner != "" && owner != task.ID {
-			task.OtherTasksHistory = append(task.OtherTasksHistory, id)
-			return true
-		}
-
-		task.History = append(task.History, id)
-		if hasUserRole(message) && !seen[id] && storableID(id) != "" {
-			task.UserMessages = append(task.UserMessages, decodeUserMessage(message, id))
-			seen[id] = true
-		}
-		return true
-	})
-}
-
-// decodeUserMessage returns the content digests of a user message in a task's history.
-func decodeUserMessage(message Object, id string) wire.UserMessage {
-	var texts []string
-	message.ForEach("parts", func(part gjson.Result) bool {
-		texts = append(texts, cmp.Or(part.Str, AsObject(part).Text("text")))
-		return len(texts) < maxParts
-	})
-
-	// Users control the other metadata keys. Bypass the loose name matching and the member limit of the Object type,
-	// which would let them imitate or hide the operator's keys.
-	metadata := message.Get("metadata")
-	digest := func(key string) string { return storableID(metadata.Get(gjson.Escape(key)).Str) }
-
-	return wire.UserMessage{
-		ID: id,
-		Content: wire.Content{
-			Message: digest(v1alpha1.MessageDigestMetadataKey),
-			Inputs:  digest(v1alpha1.InputsDigestMetadataKey),
-			Text:    wire.DigestText(texts),
-		},
-	}
+	entries := decodeHistory(rawTask, &task)
+	return task, entries
 }
 
 // decodeState accepts a task state in any spelling, such as completed, input-required, TASK_STATE_WORKING or the

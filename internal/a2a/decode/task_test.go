@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
@@ -103,7 +104,7 @@ func TestDecodeUserMessages(t *testing.T) {
 		{"message_id": "m-2", "task_id": "t-1", "role": 1, "metadata": "none"}
 	]}`, v1alpha1.MessageDigestMetadataKey, v1alpha1.InputsDigestMetadataKey)
 
-	task := decodeTask(AsObject(gjson.Parse(document)))
+	task, _ := decodeTask(rawjson.AsObject(gjson.Parse(document)))
 
 	assert.Equal(t, "user messages", task.UserMessages, []wire.UserMessage{
 		{ID: "m-1", Content: wire.Content{Message: "sha256:a", Inputs: "sha256:b", Text: wire.DigestText([]string{"pay 100"})}},
@@ -113,13 +114,13 @@ func TestDecodeUserMessages(t *testing.T) {
 
 func TestUsersCannotImitateOrHideTheOperatorsMetadata(t *testing.T) {
 	var members []string
-	for i := range maxMembers {
+	for i := range rawjson.MaxMembers {
 		members = append(members, fmt.Sprintf(`"a%d":0`, i))
 	}
 	members = append(members,
 		`"https://a2a.delegation.dev/message-digest":"own"`,
 		`"https://a2a.delegation.dev/message_digest":"imitated"`)
-	entry := AsObject(gjson.Parse(`{"metadata":{` + strings.Join(members, ",") + `}}`))
+	entry := rawjson.AsObject(gjson.Parse(`{"metadata":{` + strings.Join(members, ",") + `}}`))
 
 	decoded := decodeUserMessage(entry, "m-1")
 

@@ -50,7 +50,7 @@ func (f Field) IsRequiredFor(decision Decision) bool {
 
 // Schemas returns the JSON Schema of one value, and that of the array if the field takes several. Each may be empty.
 func (f Field) Schemas() (value, list string) {
-	if f.isUntyped() {
+	if f.IsUntyped() {
 		return "", f.schema.list
 	}
 	return f.schema.value, f.schema.list
@@ -60,7 +60,7 @@ func (f Field) Schemas() (value, list string) {
 func (f Field) Keyword(name string) string {
 	for _, schema := range []string{f.schema.declared, f.schema.list, f.schema.value} {
 		if value := gjson.Get(schema, name); value.Exists() {
-			return formatValue(value)
+			return FormatValue(value)
 		}
 	}
 	return ""
@@ -86,7 +86,7 @@ func (f Field) ChoiceTitles() map[string]string {
 	schema := gjson.Parse(f.schema.value)
 
 	titles := map[string]string{}
-	for _, option := range firstMember(schema, "oneOf", "anyOf").Array() {
+	for _, option := range FirstMember(schema, "oneOf", "anyOf").Array() {
 		titles[option.Get("const").String()] = option.Get("title").Str
 	}
 
@@ -121,11 +121,11 @@ func (r *Request) FieldsInAgentOrder() []Field {
 func (r *Request) EnteredValues(answer Answer, field Field) []any {
 	texts := slices.DeleteFunc(slices.Clone(answer.Values[field.Name]), func(text string) bool { return text == "" })
 
-	takesText := len(r.Fields) == 1 && !r.Approval && !HasPayload(answer.Message)
+	takesText := len(r.Fields) == 1 && !r.Approval && !r.hasPayload(answer.Message)
 	if takesText && len(texts) == 0 && answer.Text != "" {
 		texts = []string{answer.Text}
 	}
 
-	values, _ := field.parseValues(texts) // Encode has reported a wrong type
+	values, _ := field.ParseValues(texts) // Encode has reported a wrong type
 	return values
 }

@@ -1,12 +1,12 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-// Package forms implements the conventions by which agent frameworks request approvals and input values.
+// Package forms describes what an agent asks for, and encodes the user's answer. Each framework's package in dialect
+// implements its [Form] with the functions here.
 //
 // The manager extracts the request from a question and stores it as a part, so that the question digest covers it. The
 // kubectl plugin and the web UI display that part and encode the user's answer in the format that the framework
-// expects. If a manifest replies in plain words, the manager encodes them in the same way. To support another
-// framework, see "Add an approval form" in docs/contributing/development.md.
+// expects. If a manifest replies in plain words, the manager encodes them in the same way.
 package forms
 
 import (
@@ -21,6 +21,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
 // Form is one framework's convention for requesting an approval or input values.
@@ -34,30 +36,8 @@ type Form interface {
 	Find(q *Question) string
 
 	// Read parses a request returned by Find. If the request is malformed or of an unknown type, the result has no
-	// encode function.
+	// Encoder.
 	Read(request gjson.Result) Request
-}
-
-// All lists the forms in the order in which they are tried. The first one that finds a request wins.
-var All = []Form{
-	kagent{},
-	kagentConfirmation{},
-	structuredInput{},
-	adk{},
-	mastra{},
-	strands{},
-	langGraph{},
-	flatSchema{},
-}
-
-// ByFilename returns the form that stores its request under the given name, or nil if there is none.
-func ByFilename(name string) Form {
-	for _, form := range All {
-		if form.Filename() == name {
-			return form
-		}
-	}
-	return nil
 }
 
 // Question holds the status message and the last artifact of a task that is waiting for input.
@@ -85,8 +65,8 @@ type Part struct {
 	Metadata gjson.Result
 }
 
-// consume returns a part's data and marks the part as replaced by the request, so that it isn't stored twice.
-func (q *Question) consume(part Part) string {
+// Consume returns a part's data and marks the part as replaced by the request, so that it isn't stored twice.
+func (q *Question) Consume(part Part) string {
 	q.Replaced = append(q.Replaced, part.Data.Raw)
 	return part.Data.Raw
 }
@@ -110,22 +90,24 @@ type Request struct {
 	DataOnly bool
 	// HandwrittenOnly is true if the request is unreadable or of an unknown type, so that nothing can be encoded.
 	HandwrittenOnly bool
-	// ApprovesNewestCall is true if an approval can't name its call. See the function [ApprovesNewestCall].
+	// ApprovesNewestCall is true if an approval can't name its call.
 	ApprovesNewestCall bool
 	// RejectOnly is true if the question's status allows nothing but a rejection.
 	RejectOnly bool
+	// isRejection recognizes a handwritten rejection. It is set together with RejectOnly.
+	isRejection func(v1alpha1.MessageTemplate) bool
 
-	// takesAnyValue is true if the question is untyped and has no fields, so that Answer.Text is its value.
-	takesAnyValue bool
-	// needsPerson is true if the agent requires a human to answer.
-	needsPerson bool
-	// checkText is set if the agent reads a text reply itself. It returns an error for a text that must not be sent.
-	checkText func(text string) error
-	// extension is the URI of the A2A extension that the request uses, if any.
-	extension string
-	// encode adds the reply to answer.Message. Its output must not change between releases, or a reply in words that is
+	// TakesAnyValue is true if the question is untyped and has no fields, so that Answer.Text is its value.
+	TakesAnyValue bool
+	// NeedsPerson is true if the agent requires a human to answer.
+	NeedsPerson bool
+	// CheckText is set if the agent reads a text reply itself. It returns an error for a text that must not be sent.
+	CheckText func(text string) error
+	// Extension is the URI of the A2A extension that the request uses, if any.
+	Extension string
+	// Encoder adds the reply to answer.Message. Its output must not change between releases, or a reply in words that is
 	// in doubt during an upgrade can't be replayed.
-	encode func(answer *Answer) error
+	Encoder func(answer *Answer) error
 }
 
 // Field is a value that the agent asks for.
@@ -145,8 +127,9 @@ type Field struct {
 	// Required is true if the field must have a value.
 	Required bool
 
-	// sentAsText is true if the agent takes a string, and parses the JSON in it.
-	sentAsText bool
+	// SentAsText is true if the agent takes a string, and parses the JSON in it.
+	SentAsText bool
+
 	// schema is empty unless the agent has described the field with a JSON Schema.
 	schema fieldSchema
 }
@@ -193,7 +176,7 @@ func (c Call) ArgumentList() []Argument {
 
 // ListMembers returns the members of a JSON object, escaped for display like the arguments of a call.
 func ListMembers(value []byte) []Argument {
-	return Call{Arguments: formatJSON(string(value))}.ArgumentList()
+	return Call{Arguments: FormatJSON(string(value))}.ArgumentList()
 }
 
 // Describe renders the request and the agent's text for display. The tool calls and their count come first, where the
@@ -245,32 +228,32 @@ func (r *Request) callSummary() string {
 // plainName matches the names that are safe to display unquoted. Any other name could imitate arguments.
 var plainName = regexp.MustCompile(`^[\w.:/-]+$`)
 
-// addCall adds a pending tool call, escaped for display.
-func (r *Request) addCall(name string, arguments gjson.Result) {
+// AddCall adds a pending tool call, escaped for display.
+func (r *Request) AddCall(name string, arguments gjson.Result) {
 	if !plainName.MatchString(name) {
 		name = strconv.QuoteToASCII(name)
 	}
 
-	r.Calls = append(r.Calls, Call{Name: name, Arguments: formatJSON(cmp.Or(arguments.Raw, "{}"))})
+	r.Calls = append(r.Calls, Call{Name: name, Arguments: FormatJSON(cmp.Or(arguments.Raw, "{}"))})
 }
 
-// addNote adds a value as a note, unless it is missing, null or an empty string.
-func (r *Request) addNote(value gjson.Result) {
-	if text := formatValue(value); text != "" {
+// AddNote adds a value as a note, unless it is missing, null or an empty string.
+func (r *Request) AddNote(value gjson.Result) {
+	if text := FormatValue(value); text != "" {
 		r.Notes = append(r.Notes, text)
 	}
 }
 
-// formatValue returns a string verbatim, null as "", and any other value as JSON.
-func formatValue(value gjson.Result) string {
+// FormatValue returns a string verbatim, null as "", and any other value as JSON.
+func FormatValue(value gjson.Result) string {
 	if value.Type == gjson.String || value.Type == gjson.Null {
 		return value.Str
 	}
-	return formatJSON(value.Raw)
+	return FormatJSON(value.Raw)
 }
 
-// formatJSON returns JSON on a single line, with invisible characters escaped.
-func formatJSON(raw string) string {
+// FormatJSON returns JSON on a single line, with invisible characters escaped.
+func FormatJSON(raw string) string {
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, []byte(raw)); err == nil {
 		raw = compact.String()
@@ -291,16 +274,16 @@ func formatJSON(raw string) string {
 	return escaped.String()
 }
 
-// joinJSON returns the JSON values as an array, or "" if there are none.
-func joinJSON(values []string) string {
+// JoinJSON returns the JSON values as an array, or "" if there are none.
+func JoinJSON(values []string) string {
 	if len(values) == 0 {
 		return ""
 	}
 	return "[" + strings.Join(values, ",") + "]"
 }
 
-// nonEmptyStrings converts the elements of a JSON array to strings, omitting empty ones.
-func nonEmptyStrings(array gjson.Result) []string {
+// NonEmptyStrings converts the elements of a JSON array to strings, omitting empty ones.
+func NonEmptyStrings(array gjson.Result) []string {
 	var texts []string
 	for _, element := range array.Array() {
 		if text := element.String(); text != "" {
@@ -310,8 +293,8 @@ func nonEmptyStrings(array gjson.Result) []string {
 	return texts
 }
 
-// firstMember returns the first of the named members that an object has.
-func firstMember(object gjson.Result, names ...string) gjson.Result {
+// FirstMember returns the first of the named members that an object has.
+func FirstMember(object gjson.Result, names ...string) gjson.Result {
 	for _, name := range names {
 		if member := object.Get(name); member.Exists() {
 			return member

@@ -45,12 +45,17 @@ type Answer struct {
 	Author string
 }
 
-// object is a JSON object.
-type object = map[string]any
+// Object is a JSON object.
+type Object = map[string]any
 
 var (
-	errNoDecision       = answerError("decision", "the agent asks for approval", "approve or reject")
-	errApprovalWithText = answerError("text", "an approval takes no text, value or file, which the agent may ignore",
+	// ErrRejectOnly refuses a reply that approves without naming a call, if another task
+	// may be in its job's context.
+	ErrRejectOnly = errors.New("the question can only be rejected, because the agent would approve " +
+		"the newest call of its context, which may be another job's")
+	// ErrNoDecision refuses an answer to an approval request that neither approves nor rejects.
+	ErrNoDecision       = AnswerError("decision", "the agent asks for approval", "approve or reject")
+	errApprovalWithText = AnswerError("text", "an approval takes no text, value or file, which the agent may ignore",
 		"approve without it, or reject and give the reason")
 )
 
@@ -58,11 +63,11 @@ var (
 // an error that is suitable for display to the user.
 func (r *Request) Encode(answer Answer) (v1alpha1.MessageTemplate, error) {
 	answer.Message = *answer.Message.DeepCopy()
-	if r.RejectOnly && !answer.rejects() {
+	if r.RejectOnly && !r.rejects(answer) {
 		return answer.Message, ErrRejectOnly
 	}
 	if rejection := r.rejectionInWords(answer); rejection != nil {
-		err := rejection.prependTextParts()
+		err := rejection.PrependTextParts()
 		return rejection.Message, err
 	}
 
@@ -81,20 +86,20 @@ func (r *Request) Encode(answer Answer) (v1alpha1.MessageTemplate, error) {
 }
 
 func (r *Request) encodeAnswer(answer *Answer) error {
-	if r.encode == nil || r.isHandwritten(answer) {
-		return answer.prependTextParts()
+	if r.Encoder == nil || r.isHandwritten(answer) {
+		return answer.PrependTextParts()
 	}
 
-	if r.extension != "" && !slices.Contains(answer.Message.Extensions, r.extension) {
-		answer.Message.Extensions = append(answer.Message.Extensions, r.extension)
+	if r.Extension != "" && !slices.Contains(answer.Message.Extensions, r.Extension) {
+		answer.Message.Extensions = append(answer.Message.Extensions, r.Extension)
 	}
-	return r.encode(answer)
+	return r.Encoder(answer)
 }
 
 // normalizeAnswer validates an answer against the request, and replaces its Values with a copy without empty strings.
 func (r *Request) normalizeAnswer(answer *Answer) error {
 	if !utf8.ValidString(answer.Text) {
-		return answerError("text", "it isn't UTF-8", "attach it as a file")
+		return AnswerError("text", "it isn't UTF-8", "attach it as a file")
 	}
 	if err := r.validateDecision(answer.Decision); err != nil {
 		return err
@@ -107,7 +112,7 @@ func (r *Request) normalizeAnswer(answer *Answer) error {
 	for _, name := range slices.Sorted(maps.Keys(answer.Values)) {
 		index := slices.IndexFunc(r.Fields, func(field Field) bool { return field.Name == name })
 		if index < 0 {
-			return answerError("field "+name, "the agent doesn't ask for it", "leave it out")
+			return AnswerError("field "+name, "the agent doesn't ask for it", "leave it out")
 		}
 
 		values, err := r.Fields[index].normalizeValues(answer.Values[name])
@@ -129,14 +134,14 @@ func (r *Request) validateDecision(decision Decision) error {
 	}
 
 	if decision != Approve && decision != Reject {
-		return answerError("decision", fmt.Sprintf("there is no %q", decision), "approve or reject")
+		return AnswerError("decision", fmt.Sprintf("there is no %q", decision), "approve or reject")
 	}
 	if r.Untyped() && len(r.Fields) == 1 {
-		return answerError("decision", "the agent doesn't ask for approval",
+		return AnswerError("decision", "the agent doesn't ask for approval",
 			"reply with the text approve if it expects that word, or provide the value that it asks for")
 	}
 	if !r.Approval && len(r.Fields) > 0 {
-		return answerError("decision", "the agent doesn't ask for approval", "provide the values that it asks for")
+		return AnswerError("decision", "the agent doesn't ask for approval", "provide the values that it asks for")
 	}
 	return nil
 }
@@ -151,7 +156,7 @@ func (r *Request) isApprovalWithText(answer *Answer) bool {
 		further = firstLine
 	}
 
-	hasOtherPart := slices.ContainsFunc(answer.Message.Parts, func(part v1alpha1.Part) bool { return !hasData(part) })
+	hasOtherPart := slices.ContainsFunc(answer.Message.Parts, func(part v1alpha1.Part) bool { return !HasData(part) })
 	return (answer.Decision == Approve || typedApproval) && (further != "" || hasOtherPart)
 }
 
@@ -164,11 +169,11 @@ func (f Field) normalizeValues(values []string) ([]string, error) {
 		}
 
 		if len(f.Choices) > 0 && !slices.Contains(f.Choices, value) {
-			return nil, answerError("field "+f.Name, fmt.Sprintf("there is no choice %q", value),
+			return nil, AnswerError("field "+f.Name, fmt.Sprintf("there is no choice %q", value),
 				"use one of "+strings.Join(f.Choices, ", "))
 		}
 		if len(accepted) > 0 && !f.Multiple {
-			return nil, answerError("field "+f.Name, "it has several values", "choose one")
+			return nil, AnswerError("field "+f.Name, "it has several values", "choose one")
 		}
 
 		accepted = append(accepted, value)
@@ -184,10 +189,10 @@ func (r *Request) isHandwritten(answer *Answer) bool {
 		return false
 	}
 
-	if r.extension != "" {
-		return slices.Contains(answer.Message.Extensions, r.extension)
+	if r.Extension != "" {
+		return slices.Contains(answer.Message.Extensions, r.Extension)
 	}
-	return slices.ContainsFunc(answer.Message.Parts, hasData)
+	return slices.ContainsFunc(answer.Message.Parts, HasData)
 }
 
 // isStructured reports whether the answer has a decision or field values.
@@ -196,17 +201,17 @@ func (a *Answer) isStructured() bool {
 }
 
 // rejects reports whether the answer is a rejection, which may be handwritten.
-func (a *Answer) rejects() bool {
-	return a.Decision == Reject || (a.Decision == "" && IsRejection(a.Message))
+func (r *Request) rejects(answer Answer) bool {
+	return answer.Decision == Reject || (answer.Decision == "" && r.isRejection(answer.Message))
 }
 
-// isTextOnly reports whether the answer has text, but neither a decision nor field values.
-func (a *Answer) isTextOnly() bool {
+// IsTextOnly reports whether the answer has text, but neither a decision nor field values.
+func (a *Answer) IsTextOnly() bool {
 	return a.Text != "" && !a.isStructured()
 }
 
-// prependTextParts inserts the decision and the text before the message's other parts.
-func (a *Answer) prependTextParts() error {
+// PrependTextParts inserts the decision and the text before the message's other parts.
+func (a *Answer) PrependTextParts() error {
 	for _, text := range []string{a.Text, string(a.Decision)} {
 		if text != "" {
 			a.Message.Parts = slices.Insert(a.Message.Parts, 0, v1alpha1.Part{Text: &text})
@@ -219,20 +224,20 @@ func (a *Answer) prependTextParts() error {
 	return nil
 }
 
-// setDataParts makes the values the message's only parts. Each part gets the metadata, which may be nil.
+// SetDataParts makes the values the message's only parts. Each part gets the metadata, which may be nil.
 //
 // A framework may treat any other part as a new request, or reject it. LangGraph, for example, accepts only one part.
 // a.Text is therefore stored under "comment" in the message metadata. A form that has already put the text into the
 // values must clear it first.
-func (a *Answer) setDataParts(metadata object, values ...object) error {
+func (a *Answer) SetDataParts(metadata Object, values ...Object) error {
 	if len(a.Message.Parts) > 0 {
-		return answerError("reply", "the agent accepts no additional parts",
+		return AnswerError("reply", "the agent accepts no additional parts",
 			"leave them out, or write all with --part")
 	}
 
 	for _, value := range values {
 		var part v1alpha1.Part
-		if err := mergeIntoPart(&part, value, metadata); err != nil {
+		if err := MergeIntoPart(&part, value, metadata); err != nil {
 			return err
 		}
 		a.Message.Parts = append(a.Message.Parts, part)
@@ -241,26 +246,26 @@ func (a *Answer) setDataParts(metadata object, values ...object) error {
 	if a.Text == "" {
 		return nil
 	}
-	return a.setMetadata("comment", a.Text)
+	return a.SetMetadata("comment", a.Text)
 }
 
-// setMetadata sets one key of the message metadata.
-func (a *Answer) setMetadata(key string, value any) error {
+// SetMetadata sets one key of the message metadata.
+func (a *Answer) SetMetadata(key string, value any) error {
 	var err error
-	a.Message.Metadata, err = withMembers(a.Message.Metadata, object{key: value})
+	a.Message.Metadata, err = withMembers(a.Message.Metadata, Object{key: value})
 	return err
 }
 
-// textIsValue reports whether the answer's text is the value of the form's only field. Text that accompanies a
+// TextIsValue reports whether the answer's text is the value of the form's only field. Text that accompanies a
 // rejection is its reason instead.
-func (r *Request) textIsValue(answer *Answer) bool {
-	return len(r.Fields) == 1 && answer.isTextOnly()
+func (r *Request) TextIsValue(answer *Answer) bool {
+	return len(r.Fields) == 1 && answer.IsTextOnly()
 }
 
-// fieldValues returns the answer's typed values by field name. It clears answer.Text if it uses the text as a value.
+// FieldValues returns the answer's typed values by field name. It clears answer.Text if it uses the text as a value.
 // handwritten is an optional JSON object from the user, whose members also satisfy required fields.
-func (r *Request) fieldValues(answer *Answer, handwritten *apiextensionsv1.JSON) (object, error) {
-	if handwritten == nil && r.textIsValue(answer) {
+func (r *Request) FieldValues(answer *Answer, handwritten *apiextensionsv1.JSON) (Object, error) {
+	if handwritten == nil && r.TextIsValue(answer) {
 		answer.Values[r.Fields[0].Name] = []string{answer.Text}
 		answer.Text = ""
 		if err := r.normalizeAnswer(answer); err != nil {
@@ -268,16 +273,16 @@ func (r *Request) fieldValues(answer *Answer, handwritten *apiextensionsv1.JSON)
 		}
 	}
 
-	input := object{}
+	input := Object{}
 	for _, field := range r.Fields {
-		values, err := field.parseValues(answer.Values[field.Name])
+		values, err := field.ParseValues(answer.Values[field.Name])
 		if err != nil {
 			return nil, err
 		}
 
 		if len(values) == 0 {
-			if field.IsRequiredFor(answer.Decision) && !hasMember(handwritten, field.Name) {
-				return nil, missingFieldError(field.Name)
+			if field.IsRequiredFor(answer.Decision) && !HasMember(handwritten, field.Name) {
+				return nil, MissingFieldError(field.Name)
 			}
 			continue
 		}
@@ -292,12 +297,12 @@ func (r *Request) fieldValues(answer *Answer, handwritten *apiextensionsv1.JSON)
 	return input, nil
 }
 
-// parseValues converts texts to the field's type. An untyped field takes valid JSON as is, and other text as a string.
-func (f Field) parseValues(texts []string) ([]any, error) {
+// ParseValues converts texts to the field's type. An untyped field takes valid JSON as is, and other text as a string.
+func (f Field) ParseValues(texts []string) ([]any, error) {
 	var values []any
 	for _, text := range texts {
 		validJSON := json.Valid([]byte(text))
-		takesText := f.Type == "string" || f.sentAsText
+		takesText := f.Type == "string" || f.SentAsText
 		if takesText || (f.Type == "" && !validJSON) {
 			values = append(values, text)
 			continue
@@ -305,7 +310,7 @@ func (f Field) parseValues(texts []string) ([]any, error) {
 
 		if !validJSON || !f.accepts(gjson.Parse(text)) {
 			problem := fmt.Sprintf("%q isn't of type %s", text, f.Type)
-			return nil, answerError("field "+f.Name, problem, "write it as in JSON")
+			return nil, AnswerError("field "+f.Name, problem, "write it as in JSON")
 		}
 		values = append(values, json.RawMessage(text))
 	}
@@ -327,8 +332,8 @@ func (f Field) accepts(value gjson.Result) bool {
 	}
 }
 
-// mergeIntoPart adds members to a part's data and, unless metadata is nil, to its metadata.
-func mergeIntoPart(part *v1alpha1.Part, data, metadata object) error {
+// MergeIntoPart adds members to a part's data and, unless metadata is nil, to its metadata.
+func MergeIntoPart(part *v1alpha1.Part, data, metadata Object) error {
 	var err error
 	part.Data, err = withMembers(part.Data, data)
 	if err != nil {
@@ -342,8 +347,8 @@ func mergeIntoPart(part *v1alpha1.Part, data, metadata object) error {
 }
 
 // withMembers returns a copy of a JSON object, which may be nil, with the members set. Other values are preserved.
-func withMembers(base *apiextensionsv1.JSON, members object) (*apiextensionsv1.JSON, error) {
-	merged := object{}
+func withMembers(base *apiextensionsv1.JSON, members Object) (*apiextensionsv1.JSON, error) {
+	merged := Object{}
 	if base != nil {
 		for name, value := range gjson.ParseBytes(base.Raw).Map() {
 			merged[name] = json.RawMessage(value.Raw)
@@ -355,19 +360,22 @@ func withMembers(base *apiextensionsv1.JSON, members object) (*apiextensionsv1.J
 	return &apiextensionsv1.JSON{Raw: raw}, err
 }
 
-func hasMember(value *apiextensionsv1.JSON, name string) bool {
+// HasMember reports whether a JSON object, which may be nil, has a member.
+func HasMember(value *apiextensionsv1.JSON, name string) bool {
 	return value != nil && gjson.GetBytes(value.Raw, gjson.Escape(name)).Exists()
 }
 
-func hasData(part v1alpha1.Part) bool {
+// HasData reports whether a part is a data part.
+func HasData(part v1alpha1.Part) bool {
 	return part.Data != nil
 }
 
-func missingFieldError(name string) error {
-	return answerError("field "+name, "it is required", "provide a value")
+// MissingFieldError refuses an answer that lacks a required value.
+func MissingFieldError(name string) error {
+	return AnswerError("field "+name, "it is required", "provide a value")
 }
 
-// answerError returns a user-facing error that names the invalid input, the problem and the fix.
-func answerError(input, problem, remedy string) error {
+// AnswerError returns a user-facing error that names the invalid input, the problem and the fix.
+func AnswerError(input, problem, remedy string) error {
 	return errors.New(input + ": " + problem + "; " + remedy)
 }

@@ -23,15 +23,15 @@ const (
 )
 
 var (
-	// approvalName matches the boolean properties that a Decision sets. For others, such as "cancel", true may mean no.
-	approvalName = regexp.MustCompile(`(?i)^(approved?|confirm(ed)?|accept(ed)?)$`)
+	// ApprovalName matches the boolean properties that a Decision sets. For others, such as "cancel", true may mean no.
+	ApprovalName = regexp.MustCompile(`(?i)^(approved?|confirm(ed)?|accept(ed)?)$`)
 	// commentName matches the string properties that receive the text accompanying a Decision.
 	commentName = regexp.MustCompile(`(?i)^(reason|comment|feedback)$`)
 )
 
-// schemaRequest is a request for an object described by a JSON Schema. Only required properties, types and choices are
+// SchemaRequest is a request for an object described by a JSON Schema. Only required properties, types and choices are
 // checked here, because the manager encodes replies too. The plugin and the web UI also check [Field.Schemas].
-type schemaRequest struct {
+type SchemaRequest struct {
 	Request
 
 	// decisionProperty is the property that receives Answer.Decision, if any.
@@ -40,25 +40,25 @@ type schemaRequest struct {
 	commentProperty string
 }
 
-// parseSchema returns a request with a field for each property, except the one that holds the decision.
-func parseSchema(schema gjson.Result) *schemaRequest {
+// ParseSchema returns a request with a field for each property, except the one that holds the decision.
+func ParseSchema(schema gjson.Result) *SchemaRequest {
 	required := map[string]int{}
-	for i, name := range nonEmptyStrings(schema.Get("required")) {
+	for i, name := range NonEmptyStrings(schema.Get("required")) {
 		required[name] = i
 	}
-	definitions := firstMember(schema, "$defs", "definitions").Map()
+	definitions := FirstMember(schema, "$defs", "definitions").Map()
 
-	request := &schemaRequest{}
+	request := &SchemaRequest{}
 	for name, property := range schema.Get("properties").ForEach {
 		if len(request.Fields) == maxResolvedProperties {
 			definitions = nil
 		}
 
-		field := parseField(name.Str, property, definitions)
+		field := ParseField(name.Str, property, definitions)
 		field.Title = cmp.Or(property.Get("title").Str, field.Name)
 		field.schema.position, field.Required = required[field.Name]
 
-		if !request.Approval && field.isSingleBoolean() && approvalName.MatchString(field.Name) {
+		if !request.Approval && field.IsSingleBoolean() && ApprovalName.MatchString(field.Name) {
 			request.Approval = true
 			request.decisionProperty = field.Name
 			continue
@@ -74,8 +74,8 @@ func parseSchema(schema gjson.Result) *schemaRequest {
 	return request
 }
 
-// parseField converts a schema property to a field. definitions holds the $ref targets by name, and may be nil.
-func parseField(name string, property gjson.Result, definitions map[string]gjson.Result) Field {
+// ParseField converts a schema property to a field. definitions holds the $ref targets by name, and may be nil.
+func ParseField(name string, property gjson.Result, definitions map[string]gjson.Result) Field {
 	field := Field{
 		Name:  name,
 		Label: cmp.Or(property.Get("description").Str, property.Get("title").Str),
@@ -92,9 +92,9 @@ func parseField(name string, property gjson.Result, definitions map[string]gjson
 
 	choices := property.Get("enum")
 	if !choices.Exists() {
-		choices = firstMember(property, "oneOf", "anyOf").Get("#.const")
+		choices = FirstMember(property, "oneOf", "anyOf").Get("#.const")
 	}
-	field.Choices = nonEmptyStrings(choices)
+	field.Choices = NonEmptyStrings(choices)
 
 	// An optional value has several types, such as string and null. Use the first that isn't null.
 	field.Type = cmp.Or(
@@ -132,33 +132,36 @@ func resolveProperty(property gjson.Result, definitions map[string]gjson.Result)
 	return definition
 }
 
-func (f Field) isSingleBoolean() bool {
+// IsSingleBoolean reports whether the field takes one boolean.
+func (f Field) IsSingleBoolean() bool {
 	return f.Type == "boolean" && !f.Multiple
 }
 
-func (f Field) isUntyped() bool {
+// IsUntyped reports whether the field has neither a type nor choices.
+func (f Field) IsUntyped() bool {
 	return f.Type == "" && len(f.Choices) == 0
 }
 
-func (s *schemaRequest) hasProperties() bool {
+// HasProperties reports whether the schema describes an object with any property.
+func (s *SchemaRequest) HasProperties() bool {
 	return s.Approval || len(s.Fields) > 0
 }
 
-// encodeAsData encodes the answer as a single data part that matches the schema.
-func (s *schemaRequest) encodeAsData(answer *Answer) error {
-	input, err := s.propertyValues(answer, nil)
+// EncodeAsData encodes the answer as a single data part that matches the schema.
+func (s *SchemaRequest) EncodeAsData(answer *Answer) error {
+	input, err := s.PropertyValues(answer, nil)
 	if err != nil {
 		return err
 	}
-	return answer.setDataParts(nil, input)
+	return answer.SetDataParts(nil, input)
 }
 
-// propertyValues returns the properties that an answer sets. It clears answer.Text if the text becomes one of them.
+// PropertyValues returns the properties that an answer sets. It clears answer.Text if the text becomes one of them.
 // handwritten holds the properties that the user supplied as a data part, and may be nil.
-func (s *schemaRequest) propertyValues(answer *Answer, handwritten *apiextensionsv1.JSON) (object, error) {
+func (s *SchemaRequest) PropertyValues(answer *Answer, handwritten *apiextensionsv1.JSON) (Object, error) {
 	decided := answer.Decision != ""
-	if s.Approval && !decided && !hasMember(handwritten, s.decisionProperty) {
-		return nil, errNoDecision
+	if s.Approval && !decided && !HasMember(handwritten, s.decisionProperty) {
+		return nil, ErrNoDecision
 	}
 
 	hasComment := decided && answer.Text != ""
@@ -168,7 +171,7 @@ func (s *schemaRequest) propertyValues(answer *Answer, handwritten *apiextension
 		answer.Text = ""
 	}
 
-	input, err := s.fieldValues(answer, handwritten)
+	input, err := s.FieldValues(answer, handwritten)
 	if err != nil {
 		return nil, err
 	}
@@ -177,14 +180,14 @@ func (s *schemaRequest) propertyValues(answer *Answer, handwritten *apiextension
 	}
 
 	if len(input) == 0 && handwritten == nil {
-		return nil, answerError("reply", "the agent asks for structured input",
+		return nil, AnswerError("reply", "the agent asks for structured input",
 			"provide the fields' values, or a data part")
 	}
 	return input, nil
 }
 
-// withoutCommentField returns the request without an approval's optional comment field, which Answer.Text fills.
-func (s *schemaRequest) withoutCommentField() Request {
+// WithoutCommentField returns the request without an approval's optional comment field, which Answer.Text fills.
+func (s *SchemaRequest) WithoutCommentField() Request {
 	request := s.Request
 	request.Fields = slices.DeleteFunc(slices.Clone(request.Fields), func(field Field) bool {
 		return s.Approval && field.Name == s.commentProperty && !field.Required

@@ -13,16 +13,16 @@ import (
 // maxUnionDepth is enough for an optional union of references. Each level reads the schema once more.
 const maxUnionDepth = 3
 
-// parseValueField converts the schema of a whole answer to a field. A union of models has no type of its own, but
+// ParseValueField converts the schema of a whole answer to a field. A union of models has no type of its own, but
 // doesn't take just any value either.
-func parseValueField(name string, schema gjson.Result) Field {
-	field := parseField(name, schema, nil)
-	if !field.isUntyped() {
+func ParseValueField(name string, schema gjson.Result) Field {
+	field := ParseField(name, schema, nil)
+	if !field.IsUntyped() {
 		return field
 	}
 
 	definedTypes := map[string]string{}
-	for name, definition := range firstMember(schema, "$defs", "definitions").ForEach {
+	for name, definition := range FirstMember(schema, "$defs", "definitions").ForEach {
 		definedTypes[name.Str] = definition.Get("type").Str
 	}
 
@@ -44,7 +44,7 @@ func alternativeTypes(schema gjson.Result, definedTypes map[string]string, depth
 		return types
 	}
 
-	for _, alternative := range firstMember(schema, "oneOf", "anyOf", "allOf").Array() {
+	for _, alternative := range FirstMember(schema, "oneOf", "anyOf", "allOf").Array() {
 		types = append(types, alternativeTypes(alternative, definedTypes, depth-1)...)
 	}
 	return types

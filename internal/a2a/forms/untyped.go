@@ -36,7 +36,7 @@ var (
 // Untyped reports whether the agent's code may take any answer as a yes. A rejection then cancels the task instead of
 // being sent, and any other value has to be explicit.
 func (r *Request) Untyped() bool {
-	return r.takesAnyValue || (!r.Approval && slices.ContainsFunc(r.Fields, Field.isUntyped))
+	return r.TakesAnyValue || (!r.Approval && slices.ContainsFunc(r.Fields, Field.IsUntyped))
 }
 
 // CancelsTask reports whether a reply rejects an untyped question in words. Such a reply must not be sent.
@@ -44,10 +44,10 @@ func (r *Request) CancelsTask(reply v1alpha1.MessageTemplate) bool {
 	return r.Untyped() && RejectsInWords(reply)
 }
 
-// SendsFalse reports whether a reply gives an untyped question the value false. [IsRejection] can't tell that if the
-// form sends its values as text, as Mastra's does.
+// SendsFalse reports whether a reply gives an untyped question the value false. The reply alone doesn't show that if
+// the form sends its values as text.
 func (r *Request) SendsFalse(reply v1alpha1.MessageTemplate) bool {
-	return r.Untyped() && joinLines(inlineTexts(reply.Parts)) == "false"
+	return r.Untyped() && JoinLines(InlineTexts(reply.Parts)) == "false"
 }
 
 // rejectionInWords returns the answer as the words from which the manager recognizes a rejection. It returns nil unless
@@ -65,7 +65,7 @@ func (r *Request) rejectionInWords(answer Answer) *Answer {
 
 	texts := []string{answer.Text}
 	for _, field := range r.Fields {
-		if field.isUntyped() {
+		if field.IsUntyped() {
 			texts = append(texts, answer.Values[field.Name]...)
 		}
 	}
@@ -82,12 +82,12 @@ func (r *Request) rejectionInWords(answer Answer) *Answer {
 func (r *Request) resolveUntypedValues(answer *Answer) error {
 	var values []*string
 	wantsOneUntypedValue := r.Untyped() && len(r.Fields) <= 1
-	if wantsOneUntypedValue && answer.isTextOnly() && !r.isHandwritten(answer) {
+	if wantsOneUntypedValue && answer.IsTextOnly() && !r.isHandwritten(answer) {
 		values = append(values, &answer.Text)
 	}
 	for _, field := range r.Fields {
 		for i := range answer.Values[field.Name] {
-			if field.isUntyped() {
+			if field.IsUntyped() {
 				values = append(values, &answer.Values[field.Name][i])
 			}
 		}
@@ -135,11 +135,11 @@ func (r *Request) checkUntypedText(message v1alpha1.MessageTemplate) error {
 		return err
 	}
 
-	texts := inlineTexts(message.Parts)
+	texts := InlineTexts(message.Parts)
 	if len(texts) < len(message.Parts) {
 		return errNotInline // any other part could hide a no
 	}
-	return requireExplicit(joinLines(texts))
+	return requireExplicit(JoinLines(texts))
 }
 
 // encodeForEmptyQuestion returns the reply with its first part, a JSON string, as plain text. The question may be a
@@ -177,7 +177,7 @@ func isFromSecret(part v1alpha1.Part) bool {
 // EncodeWordsAsInFormat3 returns what stored formats 1 to 3 sent for a reply in words to an untyped question: the words
 // as written, or as the input of an ADK workflow. It is only for repeating an attempt that such a manager has made.
 func (r *Request) EncodeWordsAsInFormat3(reply v1alpha1.MessageTemplate) v1alpha1.MessageTemplate {
-	if len(r.Fields) != 1 || !r.Fields[0].sentAsText {
+	if len(r.Fields) != 1 || !r.Fields[0].SentAsText {
 		return reply
 	}
 

@@ -4,11 +4,14 @@
 package forms
 
 import (
+	"encoding/json"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // This file decides what the words of a reply mean.
@@ -44,10 +47,28 @@ func ParseDecision(word string) Decision {
 	return decision
 }
 
-// HasPayload reports whether a reply has a data part, or the metadata in which kagent expects its answer. Such a reply
-// is sent as written, whatever the question is.
-func HasPayload(reply v1alpha1.MessageTemplate) bool {
-	return slices.ContainsFunc(reply.Parts, hasData) || hasMember(reply.Metadata, HITLExtension)
+// rejectWord matches "reject", "Rejected." and "reject, too much", but not the order "reject the late claims".
+var rejectWord = regexp.MustCompile(`(?i)^"?reject(ed)?\s*(\pP|$)`)
+
+// RejectsInWords reports whether a reply's text begins with the word reject, as opposed to the JSON value "reject".
+func RejectsInWords(reply v1alpha1.MessageTemplate) bool {
+	return isRejectWord(JoinLines(InlineTexts(reply.Parts)))
+}
+
+func isRejectWord(text string) bool {
+	return BeginsWithReject(text) && !json.Valid([]byte(text))
+}
+
+// BeginsWithReject reports whether the first line of a text rejects.
+func BeginsWithReject(text string) bool {
+	decoded := textutil.Decode([]byte(text)) // a reply from a ConfigMap is sent with its byte order mark
+	firstLine, _, _ := strings.Cut(strings.TrimSpace(string(decoded)), "\n")
+	return rejectWord.MatchString(firstLine)
+}
+
+// hasPayload reports whether a reply has a data part, or the metadata of the form's extension.
+func (r *Request) hasPayload(reply v1alpha1.MessageTemplate) bool {
+	return slices.ContainsFunc(reply.Parts, HasData) || (r.Extension != "" && HasMember(reply.Metadata, r.Extension))
 }
 
 // EncodeWords returns the message to send for a manifest's reply that has no payload. author is its spec.author. If the
@@ -64,7 +85,7 @@ func (r *Request) EncodeWords(reply v1alpha1.MessageTemplate, author string) (v1
 	if err != nil {
 		return reply, err
 	}
-	if r.needsPerson && author == "" {
+	if r.NeedsPerson && author == "" {
 		return reply, errNoPerson
 	}
 
@@ -73,7 +94,7 @@ func (r *Request) EncodeWords(reply v1alpha1.MessageTemplate, author string) (v1
 	answer.Message.Parts = nil
 	// Encode would take the form's extension for the sign of a handwritten reply.
 	answer.Message.Extensions = slices.DeleteFunc(answer.Message.Extensions, func(uri string) bool {
-		return uri == r.extension
+		return uri == r.Extension
 	})
 
 	encoded, err := r.Encode(answer)
@@ -94,7 +115,7 @@ func (r *Request) parseWords(parts []v1alpha1.Part) (Answer, error) {
 		return Answer{}, errUnreadableForm
 	}
 
-	texts := inlineTexts(parts)
+	texts := InlineTexts(parts)
 	if len(texts) == 0 || len(texts) < len(parts) {
 		return Answer{}, errNotInline
 	}
@@ -103,8 +124,8 @@ func (r *Request) parseWords(parts []v1alpha1.Part) (Answer, error) {
 		return parseApproval(texts[0], texts[1:])
 	}
 
-	if len(r.Fields) == 1 || r.takesAnyValue {
-		return Answer{Text: joinLines(texts)}, nil
+	if len(r.Fields) == 1 || r.TakesAnyValue {
+		return Answer{Text: JoinLines(texts)}, nil
 	}
 	return Answer{}, errNeedsData
 }
@@ -116,29 +137,27 @@ func parseApproval(word string, further []string) (Answer, error) {
 		return Answer{}, errNotADecision
 	}
 
-	return Answer{Decision: decision, Text: joinLines(further)}, nil
+	return Answer{Decision: decision, Text: JoinLines(further)}, nil
 }
 
 // takesAsWritten reports whether the agent reads a reply without a payload itself.
 func (r *Request) takesAsWritten() bool {
-	return r.encode == nil || r.checkText != nil
+	return r.Encoder == nil || r.CheckText != nil
 }
 
 // checkTexts returns an error if the agent may misread the words of a message that is about to be sent.
 func (r *Request) checkTexts(message v1alpha1.MessageTemplate) error {
 	switch {
-	case HasPayload(message):
+	case r.hasPayload(message):
 		return nil
-	case r.takesAnyValue:
+	case r.TakesAnyValue:
 		return r.checkUntypedText(message)
-	case r.checkText != nil:
-		return r.checkText(joinLines(inlineTexts(message.Parts)))
+	case r.CheckText != nil:
+		return r.CheckText(JoinLines(InlineTexts(message.Parts)))
 	default:
 		return nil
 	}
 }
-
-func acceptAnyText(string) error { return nil }
 
 // refuseDecision is for a form that this package doesn't know. kagent 0.10 takes the word approve for a new request,
 // and completes the task without the tool.
@@ -150,7 +169,8 @@ func refuseDecision(text string) error {
 	return nil
 }
 
-func inlineTexts(parts []v1alpha1.Part) []string {
+// InlineTexts returns the texts of the parts that are neither files nor references.
+func InlineTexts(parts []v1alpha1.Part) []string {
 	var texts []string
 	for _, part := range parts {
 		if isInlineText(part) {
@@ -164,6 +184,7 @@ func isInlineText(part v1alpha1.Part) bool {
 	return part.Text != nil && part.Filename == ""
 }
 
-func joinLines(texts []string) string {
+// JoinLines joins texts as the lines of one, without white space around it.
+func JoinLines(texts []string) string {
 	return strings.TrimSpace(strings.Join(texts, "\n"))
 }

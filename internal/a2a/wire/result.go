@@ -148,7 +148,7 @@ func (r *Result) Size() int {
 		size += entryOverhead + len(id)
 	}
 	for _, report := range task.ToolReports {
-		size += entryOverhead + len(report.Result) + len(report.Call.Name) + len(report.Call.ID)
+		size += report.size()
 	}
 	for _, artifact := range task.Artifacts {
 		size += entryOverhead + partsSize(artifact.Parts)
@@ -161,6 +161,9 @@ func partsSize(parts []ArtifactPart) int {
 	size := 0
 	for _, part := range parts {
 		size += entryOverhead + len(part.Content) + len(part.URL)
+		if part.Report != nil {
+			size += part.Report.size()
+		}
 	}
 	return size
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
@@ -75,7 +76,7 @@ type Part struct {
 
 // IsInternal reports whether a part is for programs: the metadata, or the stored request of a form.
 func (p Part) IsInternal() bool {
-	formRequest := p.ArtifactID == "" && forms.ByFilename(p.Name) != nil
+	formRequest := p.ArtifactID == "" && frameworks.FormByFilename(p.Name) != nil
 	return formRequest || p.IsMetadata()
 }
 
@@ -171,14 +172,14 @@ func (q *Question) belongsToText(p Part) bool {
 // readRequest reads what the question asks for. The request of a form is one of its parts.
 func (q *Question) readRequest(stored *v1alpha1.Question) {
 	var content []byte
-	entry := forms.StoredRequest(stored)
+	entry := frameworks.StoredRequest(stored)
 	for _, p := range q.Parts {
 		if entry != nil && p.Name == entry.Name {
 			content = p.Content
 		}
 	}
 
-	q.Request = forms.ReadQuestion(stored, q.Delegation.Status.State, content)
+	q.Request = frameworks.ReadQuestion(stored, q.Delegation.Status.State, content)
 	q.Fields = q.FieldsInAgentOrder()
 }
 

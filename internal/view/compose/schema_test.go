@@ -10,13 +10,14 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 // askFor returns a question whose form has the one property x.
 func askFor(property string) *Question {
 	schema := `{"type":"object","$defs":{"Small":{"type":"integer","maximum":3}},"properties":{"x":` + property + `}}`
-	return &Question{Request: forms.Read(forms.ByFilename("structured-input-v1.json"), []byte(`{"schema":`+schema+`}`))}
+	return &Question{Request: forms.Read(frameworks.FormByFilename("structured-input-v1.json"), []byte(`{"schema":`+schema+`}`))}
 }
 
 func enter(values ...string) forms.Answer {

@@ -12,7 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 )
 
 // maxQuoted is the width in columns at which a quoted message is cut.
@@ -73,7 +73,7 @@ func DescribeConfirmation(d *v1alpha1.Delegation) string {
 		data = append(data, string(p.Data.Raw))
 	}
 
-	decision := forms.ConfirmationSummary(strings.Join(data, " "))
+	decision := frameworks.ConfirmationSummary(strings.Join(data, " "))
 	if metadata := d.Spec.Message.Metadata; decision != "" && metadata != nil {
 		return join(": ", decision, gjson.GetBytes(metadata.Raw, "comment").Str)
 	}
@@ -86,7 +86,7 @@ func QuoteReply(r *v1alpha1.Reply) string {
 	const maxPreview = 256 // the operator cuts between characters
 
 	// An ADK confirmation always has metadata, which marks it as a function response.
-	if decision := forms.ConfirmationSummary(r.Preview); decision != "" && len(r.Preview) < maxPreview {
+	if decision := frameworks.ConfirmationSummary(r.Preview); decision != "" && len(r.Preview) < maxPreview {
 		return "“" + decision + "”"
 	}
 

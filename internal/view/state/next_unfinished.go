@@ -9,7 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
@@ -146,7 +146,7 @@ func (p Prompt) abandonStep(d *v1alpha1.Delegation) Step {
 func (p Prompt) replyStep(job *v1alpha1.Delegation) Step {
 	step := Step{"Reply to the question", p.Command("reply", job)}
 	question := job.Status.LatestQuestion()
-	hasForm := question != nil && forms.StoredRequest(question) != nil
+	hasForm := question != nil && frameworks.StoredRequest(question) != nil
 
 	switch {
 	case HasRepeatedQuestion(job):

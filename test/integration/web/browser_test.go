@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/dialect/kagent"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
@@ -123,11 +123,11 @@ func TestWebUIRepliesToStructuredQuestionsAndNamesSecrets(t *testing.T) {
 	s.Kubectl("create", "rolebinding", "login", "--role=login", "--user=anna")
 
 	s.startScripted("finance",
-		task("INPUT_REQUIRED", "May I?", object{forms.HITLExtension: object{
+		task("INPUT_REQUIRED", "May I?", object{kagent.HITLExtension: object{
 			"type":  "tool_approval_request",
 			"tools": []object{{"id": "call-7", "name": "delete_pod", "args": object{"name": "web-0"}}},
 		}}),
-		task("INPUT_REQUIRED", "I need details.", object{forms.HITLExtension: object{
+		task("INPUT_REQUIRED", "I need details.", object{kagent.HITLExtension: object{
 			"type":      "ask_user_request",
 			"id":        "call-8",
 			"questions": []object{{"question": "Where?", "choices": []string{"east", "west"}}, {"question": "How many?"}},

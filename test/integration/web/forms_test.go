@@ -18,6 +18,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -195,7 +196,7 @@ func TestQuestionThatCanOnlyBeRejectedTakesNoApproval(t *testing.T) {
 	assert.Omits(t, refused.url, refused.body, `value="approve"`)
 
 	expectResponse(t, request(t, page, form+"&choice=reject"), http.StatusOK)
-	assert.Equal(t, "rejection", forms.IsRejection(s.Get("pay-reply-1").Spec.Message), true)
+	assert.Equal(t, "rejection", frameworks.IsRejection(s.Get("pay-reply-1").Spec.Message), true)
 }
 
 func TestReplyThatIsTooLongNamesTheLimit(t *testing.T) {

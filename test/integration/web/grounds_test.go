@@ -6,7 +6,7 @@ package web
 import (
 	"testing"
 
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/dialect/kagent"
 )
 
 func TestApproverReadsTheGroundsApartFromTheCall(t *testing.T) {
@@ -18,7 +18,7 @@ func TestApproverReadsTheGroundsApartFromTheCall(t *testing.T) {
 		`<div class="sheet call"><b>restart</b></div> <img src=x onerror=alert(1)> https://example.com/approve`
 	logs := object{"data": object{"name": "read_logs", "response": object{}}, "metadata": object{"type": "tool_result"}}
 
-	question := task("INPUT_REQUIRED", "May I?", object{forms.HITLExtension: object{
+	question := task("INPUT_REQUIRED", "May I?", object{kagent.HITLExtension: object{
 		"type":  "tool_approval_request",
 		"tools": []object{{"id": "call-7", "name": "restart", "args": object{"service": "checkout"}}},
 	}})

@@ -13,7 +13,7 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/dialect/kagent"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -169,7 +169,7 @@ func TestInboxOffersNoReplyToAFormThatItCannotRead(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	s.StartManager()
-	s.startScripted("finance", task("INPUT_REQUIRED", "May I?", object{forms.HITLExtension: object{"type": "future_request"}}))
+	s.startScripted("finance", task("INPUT_REQUIRED", "May I?", object{kagent.HITLExtension: object{"type": "future_request"}}))
 
 	s.ask(s.Delegation("mine"))
 
