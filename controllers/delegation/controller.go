@@ -163,6 +163,8 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 			err = r.recordEarlierAttempt(ctx, rc, step.Journal)
 		case outbox.PresumeAttempt:
 			err = r.recordEarlierAttempt(ctx, rc, step.Journal)
+		case outbox.RecordOutcome:
+			err = r.recordOutcome(ctx, rc, step)
 		case outbox.ReadObject:
 			err = r.loadFull(ctx, rc)
 
@@ -172,6 +174,8 @@ func (r *Reconciler) runSteps(ctx context.Context, rc *reconciliation) (ctrl.Res
 			return ctrl.Result{}, r.removeFinalizer(ctx, rc, step)
 		case outbox.Delete:
 			return ctrl.Result{}, optimistic.Delete(ctx, r.Client, record.Summarize(rc.delegation))
+		default:
+			return ctrl.Result{}, fmt.Errorf("the step %T is unknown", step)
 		}
 
 		if err == nil || errors.Is(err, errDecideAgain) {

@@ -156,7 +156,9 @@ var ignoreFinished = predicate.Funcs{
 // canSkipReconcile reports whether a Delegation is finished and a reconcile would do nothing.
 func canSkipReconcile(d *v1alpha1.Delegation) bool {
 	upToDate := d.Status.ObservedGeneration == d.Generation && d.DeletionTimestamp == nil
-	return upToDate && record.IsDone(d) && !hasTTL(d) && !record.NeedsMigration(d)
+	needsUpgrade := record.NeedsMigration(d) || record.LacksOutcome(d)
+
+	return upToDate && record.IsDone(d) && !hasTTL(d) && !needsUpgrade
 }
 
 func hasTTL(d *v1alpha1.Delegation) bool {

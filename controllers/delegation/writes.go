@@ -303,6 +303,24 @@ func (r *Reconciler) recordEarlierAttempt(ctx context.Context, rc *reconciliatio
 	return r.load(ctx, rc)
 }
 
+// recordOutcome performs a RecordOutcome step. The patch conflicts if the job has changed since the decision.
+func (r *Reconciler) recordOutcome(ctx context.Context, rc *reconciliation, step outbox.RecordOutcome) error {
+	rc.releaseSlot()
+
+	d := rc.delegation.DeepCopy()
+	if err := record.SetJournal(d, step.Journal); err != nil {
+		return err
+	}
+
+	patch := func() error { return optimistic.Patch(ctx, r.Client, d, rc.delegation) }
+	if err := rc.withWritePermit(ctx, patch); err != nil {
+		return err
+	}
+
+	rc.delegation = d
+	return nil
+}
+
 // removeFinalizer performs a RemoveFinalizer step, after which the API server deletes the Delegation.
 func (r *Reconciler) removeFinalizer(ctx context.Context, rc *reconciliation, step outbox.RemoveFinalizer) error {
 	if !controllerutil.ContainsFinalizer(rc.delegation, v1alpha1.DeliveryFinalizer) {

@@ -51,12 +51,3 @@ func TestAnErrorInContentBlocksIsAFailure(t *testing.T) {
 	assert.Contains(t, "failure", fmt.Sprint(failure), "no call of the tool pay has succeeded")
 	assert.Equal(t, "tools", expect.CountTools(&v1alpha1.JobSpec{}, response), []v1alpha1.ToolStatus{{Name: "pay", Failed: 1}})
 }
-
-func TestAJobOfAnEarlierFormatKeepsItsSuccessDespiteAnErrorInContentBlocks(t *testing.T) {
-	response := readRecording(t, "langgraph-0.16-blocks")
-	response.TrustsNames = true
-
-	failure := expect.Check(parseExpectation(t, `{"tools":[{"name":"pay"}]}`), response)
-
-	assert.Same(t, "failure", failure, nil)
-}

@@ -18,6 +18,20 @@ type toolCall struct {
 	// negative is true if the result is no error but says no, as the status "declined" does. A tool that only looks a
 	// payment up returns that too, so a pattern can expect it.
 	negative bool
+	// failedByData is true if the call wouldn't have failed with the mark of a read.
+	failedByData bool
+}
+
+func (c toolCall) hasSucceeded() bool {
+	return c.Stage == wire.CallReturned && !c.failed
+}
+
+func (c toolCall) hasFailed() bool {
+	return c.failed
+}
+
+func (c toolCall) isRead() bool {
+	return c.ReadOnly
 }
 
 // toolCalls returns the calls that may have run for the job's task, in order. Each is either started or returned.

@@ -50,6 +50,16 @@ func (r Response) endsWithNoToCall() bool {
 	return !slices.ContainsFunc(calls, beganAfter) && slices.ContainsFunc(calls, wasOpen)
 }
 
+// beginsWithConsent reports whether a turn begins with a reply that is an approval, a plain yes or a sign-in.
+func (r Response) beginsWithConsent(turn int) bool {
+	if turn == 0 {
+		return false
+	}
+
+	message := r.Task.UserMessages[turn-1]
+	return message.ID != r.messageID && message.Intent == wire.Proceeds && !message.LacksConsent
+}
+
 // hasRecordedConsent reports whether the status vouches for a user message. Only the status can tell that a text was a
 // credential.
 func (r Response) hasRecordedConsent(index int) bool {

@@ -4,16 +4,17 @@
 package expect
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// This file checks a report of success for a job without spec.expect. The agent's word counts, unless the calls of its
-// tools contradict it.
+// This file checks a report of success for a job without spec.expect. The job succeeds, unless the calls of its
+// tools contradict that report.
 
-// FindContradiction completes the sentence "the agent reports success, but …", or returns "" if the calls don't
+// FindContradiction completes the sentence "the task has ended, but …", or returns "" if the calls don't
 // contradict that report. It names only tools that are listed in the job's status.
 //
 // A failure before the last round is no contradiction, because models often try one tool and then use another.
@@ -28,31 +29,74 @@ func FindContradiction(listed []v1alpha1.ToolStatus, response Response) string {
 		return "its last call has asked a question, and the reply was no"
 	}
 
-	for _, tool := range countCalls(lastRound(response.work())) {
-		if tool.Failed == 0 || tool.Succeeded > 0 {
-			continue
+	nameOf := func(name string) string {
+		if slices.ContainsFunc(listed, func(tool v1alpha1.ToolStatus) bool { return tool.Name == name }) {
+			return name
 		}
+		return "a tool"
+	}
 
-		if slices.ContainsFunc(listed, func(other v1alpha1.ToolStatus) bool { return other.Name == tool.Name }) {
-			return "its last call of " + tool.Name + " has failed or was declined"
+	for _, tool := range countCalls(lastRound(response.work())) {
+		if tool.Failed > 0 && tool.Succeeded > 0 {
+			return fmt.Sprintf("%d of the last %d calls of %s failed or were declined",
+				tool.Failed, tool.Calls(), nameOf(tool.Name))
 		}
-		return "its last call of a tool has failed or was declined"
+		if tool.Failed > 0 {
+			return "the last call of " + nameOf(tool.Name) + " has failed or was declined"
+		}
+	}
+
+	if call := response.failedApproval(); call != nil {
+		return "the approved call of " + nameOf(call.Name) + " has failed or was declined"
+	}
+	if call := response.failureBeforeReads(); call != nil {
+		return nameOf(call.Name) + " has failed or was declined, and only reads followed"
 	}
 	return ""
 }
 
-// HasSuccessfulCall reports whether a tool that does work has returned without an error.
-func (r Response) HasSuccessfulCall() bool {
-	return slices.ContainsFunc(r.work(), func(call toolCall) bool { return call.Stage == wire.CallReturned && !call.failed })
+// failedApproval returns an approved call that has failed, and whose tool hasn't succeeded in a later round, or nil.
+func (r Response) failedApproval() *toolCall {
+	calls := r.work()
+
+	firstRoundOfTurn := map[int]int{}
+	lastSuccess := map[string]int{}
+	for _, call := range calls {
+		if _, isKnown := firstRoundOfTurn[call.Turn]; !isKnown {
+			firstRoundOfTurn[call.Turn] = call.Round
+		}
+		if call.hasSucceeded() {
+			lastSuccess[call.Name] = call.Round
+		}
+	}
+
+	for _, call := range calls {
+		if !call.failed || call.Placeholder || lastSuccess[call.Name] > call.Round {
+			continue
+		}
+
+		// A framework may report a call only after its approval. It is then in the first round that follows a yes.
+		followsYes := call.Round == firstRoundOfTurn[call.Turn] && r.beginsWithConsent(call.Turn)
+		if call.AskedForApproval || (followsYes && !call.ReadOnly) {
+			return &call
+		}
+	}
+	return nil
 }
 
-// work returns the calls without the framework's own steps, which can't make up for a failure before them.
-func (r Response) work() []toolCall {
-	return slices.DeleteFunc(slices.Clone(r.calls), func(call toolCall) bool { return call.Role != wire.RoleTool })
-}
+// failureBeforeReads returns a failed call in the last round that did more than read, if its tool has never succeeded.
+func (r Response) failureBeforeReads() *toolCall {
+	writes := slices.DeleteFunc(r.work(), toolCall.isRead)
 
-// lastRound returns the calls that the model has made last.
-func lastRound(calls []toolCall) []toolCall {
-	first := slices.IndexFunc(calls, func(call toolCall) bool { return call.Round == calls[len(calls)-1].Round })
-	return calls[max(first, 0):]
+	succeeded := map[string]bool{}
+	for _, call := range writes {
+		succeeded[call.Name] = succeeded[call.Name] || call.hasSucceeded()
+	}
+
+	for _, call := range lastRound(writes) {
+		if call.failed && !succeeded[call.Name] {
+			return &call
+		}
+	}
+	return nil
 }

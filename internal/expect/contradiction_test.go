@@ -13,15 +13,12 @@ import (
 
 func TestFindContradiction(t *testing.T) {
 	const (
-		paymentFailed = "its last call of pay has failed or was declined"
+		paymentFailed = "the last call of pay has failed or was declined"
 		refusedCall   = "its last call has asked a question, and the reply was no"
 		formSaysNo    = `{"messageId":"m-2","role":"user","parts":[{"data":{"id":"1","response":{"result":"no"}}}]}`
 		asksApproval  = `{"role":"agent","parts":[{"metadata":{"adk_type":"function_call"},"data":` +
 			`{"id":"9","name":"adk_request_confirmation","args":{"originalFunctionCall":{"id":"1","name":"pay"}}}}]}`
 	)
-	call := func(id, tool, response string) string {
-		return startsCall(id, tool) + "," + reportsCall(id, tool, response)
-	}
 
 	tests := map[string]struct {
 		store v1alpha1.OutputStore
@@ -88,6 +85,37 @@ func TestFindContradiction(t *testing.T) {
 			task: history(jobMessage, call("1", "pay", failure), call("2", "Report", `"Returning structured response: ok"`)),
 			want: paymentFailed,
 		},
+		"nor does the end of ADK's task": {
+			task: history(jobMessage, call("1", "pay", failure), call("2", "finish_task", success)),
+			want: paymentFailed,
+		},
+		"nor does a parallel call of the same tool": {
+			task: history(jobMessage, startsCall("1", "pay"), startsCall("2", "pay"),
+				reportsCall("1", "pay", failure), reportsCall("2", "pay", success)),
+			want: "1 of the last 2 calls of pay failed or were declined",
+		},
+		"nor does a read": {
+			task: history(jobMessage, call("1", "pay", failure), reads("2", success)),
+			want: "pay has failed or was declined, and only reads followed",
+		},
+		"a read after a tool that has succeeded earlier is none": {
+			task: history(jobMessage, call("1", "pay", success), call("2", "pay", failure), reads("3", success)),
+		},
+		"an approved call that fails is one, whatever follows": {
+			task: history(jobMessage, startsCall("1", "pay"), asksApproval, approval,
+				reportsCall("1", "pay", failure), call("2", "mail", success)),
+			want: "the approved call of pay has failed or was declined",
+		},
+		"so is one that is reported only after its approval": {
+			task: history(jobMessage, userReplies("approve"), call("1", "pay", failure), call("2", "mail", success)),
+			want: "the approved call of pay has failed or was declined",
+		},
+		"an approved call that succeeds at the second try is none": {
+			task: history(jobMessage, userReplies("approve"), call("1", "pay", failure), call("2", "pay", success)),
+		},
+		"a reply that is no yes approves nothing": {
+			task: history(jobMessage, userReplies("order 17"), call("1", "pay", failure), call("2", "mail", success)),
+		},
 		"a call that still waits for its approval is one": {
 			task: history(jobMessage, startsCall("1", "pay"), asksApproval, approval),
 			want: "a call that needed an approval has no result",
@@ -95,7 +123,7 @@ func TestFindContradiction(t *testing.T) {
 		"a name that may be data stays out of it": {
 			store: v1alpha1.OutputNone,
 			task:  history(jobMessage, call("1", "check_DE89", failure)),
-			want:  "its last call of a tool has failed or was declined",
+			want:  "the last call of a tool has failed or was declined",
 		},
 	}
 

@@ -15,13 +15,67 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-// This file reads from a tool's result whether its call has failed.
+// This file reads from a tool's result whether its call has failed. The lists of words are closed: a new shape needs
+// evidence from recorded runs.
+//
+//	the result has                                      a read-only call  any other call
+//	the framework's or MCP's mark of an error           is an error       is an error
+//	the status "error"                                  is an error       is an error
+//	an error, and no textual status or state            is an error       is an error
+//	a text that begins with "Error:"                    says no           says no
+//	an error beside a status, or the status "Error"     succeeds          is an error
+//	a negative status or state, a false ok or success   succeeds          says no
+//	a status from 400 to 599                            succeeds          says no
 
 func judgeCall(call wire.Call) toolCall {
-	describesError, saysNo := readOutcome(gjson.ParseBytes(call.Result))
-	isError := call.Error || call.Placeholder || describesError
+	outcome := readOutcome(gjson.ParseBytes(call.Result))
+	isMarked := call.Error || call.Placeholder
+	mayBeData := !isMarked && !outcome.failsAnyCall
+	if call.ReadOnly && mayBeData {
+		return toolCall{Call: call}
+	}
 
-	return toolCall{Call: call, failed: isError || saysNo, negative: saysNo && !isError}
+	isError := isMarked || outcome.isError
+	failed := isError || outcome.saysNo
+
+	return toolCall{Call: call, failed: failed, negative: failed && !isError, failedByData: failed && mayBeData}
+}
+
+// outcome is what the content of a result says about its call.
+type outcome struct {
+	isError, saysNo bool
+	// failsAnyCall is false if the content may describe what was read, as a build with a status and an error does.
+	failsAnyCall bool
+}
+
+func readOutcome(value gjson.Result) outcome {
+	// A text may be JSON. Every job pays for this function, so it neither validates that nor parses it in vain.
+	content := cmp.Or(value.Str, value.Raw)
+	if strings.HasPrefix(content, "Error:") {
+		return outcome{saysNo: true, failsAnyCall: true}
+	}
+
+	names := []string{"error", "status", "state", "success", "ok"}
+	if !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(content, name) }) {
+		return outcome{}
+	}
+
+	members, _ := rawjson.Members(gjson.Parse(content), names...)
+	hasError := !isEmpty(members[0])
+	status := members[1].Str
+	code := members[1].Num
+	state := members[2].Str
+
+	deniesSuccess := members[3].Raw == "false" || members[4].Raw == "false"
+	hasNegativeStatus := negativeStatus.MatchString(status) || negativeStatus.MatchString(state)
+	isHTTPError := code >= 400 && code < 600 // it is no error, so that a pattern can expect it
+	hasState := status != "" || state != ""
+
+	return outcome{
+		isError:      hasError || strings.EqualFold(status, "error"),
+		saysNo:       deniesSuccess || hasNegativeStatus || isHTTPError,
+		failsAnyCall: status == "error" || (hasError && !hasState), // "Error" is the status of a pod
+	}
 }
 
 // isEmpty reports whether a member "error" is absent or reports no error. Protobuf turns 0 into 0.0.
@@ -36,33 +90,6 @@ func isEmpty(cause gjson.Result) bool {
 // is rejected.", but not "3 passed, 0 failed".
 var negativeStatus = regexp.MustCompile(`(?i)(^|\b(is|was|been) )(declined|denied|failed|failure|refused|rejected)\b`)
 
-// readOutcome reports whether the content of a result is an error, and whether it says no.
-func readOutcome(value gjson.Result) (isError, saysNo bool) {
-	// A text may be JSON. Every job pays for this function, so it neither validates that nor parses it in vain.
-	content := cmp.Or(value.Str, value.Raw)
-	if strings.HasPrefix(content, "Error:") {
-		return false, true
-	}
-
-	names := []string{"error", "status", "state", "success", "ok"}
-	if !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(content, name) }) {
-		return false, false
-	}
-
-	members, _ := rawjson.Members(gjson.Parse(content), names...)
-	cause := members[0]
-	status := members[1].Str
-	state := members[2].Str
-	success := members[3]
-	ok := members[4]
-
-	isError = !isEmpty(cause) || strings.EqualFold(status, "error")
-	deniesSuccess := success.Raw == "false" || ok.Raw == "false"
-	hasNegativeStatus := negativeStatus.MatchString(status) || negativeStatus.MatchString(state)
-
-	return isError, deniesSuccess || hasNegativeStatus
-}
-
 // asObject returns a result as the JSON object that a pattern is compared with.
 func asObject(result []byte) []byte {
 	value := gjson.ParseBytes(result)
@@ -76,14 +103,4 @@ func asObject(result []byte) []byte {
 		raw = `{"result":` + raw + "}"
 	}
 	return []byte(raw)
-}
-
-// asBlocks returns the call with its result as the framework has reported it, as formats 1 to 3 have read it.
-func (c toolCall) asBlocks() toolCall {
-	if c.Blocks != nil {
-		c.Result = c.Blocks
-		c.failed = c.Error
-		c.negative = false
-	}
-	return c
 }

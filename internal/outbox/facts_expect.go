@@ -28,9 +28,3 @@ func (dec jobDecision) timesExpected(name string) int32 {
 	}
 	return times
 }
-
-// hasEndedUnjudged reports whether the job recovers a task that an earlier format has taken on the agent's word. That
-// job has had its outcome, although a restore or a receipt doesn't say which.
-func (dec jobDecision) hasEndedUnjudged() bool {
-	return dec.record.RecoversUnjudgedTask() && !dec.record.Predecessor().Phase.Finished()
-}

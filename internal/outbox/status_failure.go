@@ -27,8 +27,11 @@ func (s *statusDraft) completeFailure(report record.Report) record.Report {
 
 	work := dec.describeCalledTools(s)
 	namesWork := report.Reason == v1alpha1.ReasonFailedAfterWork || strings.HasSuffix(report.Summary, work)
-	if len(s.Tools) > 0 && !namesWork {
-		report.Summary = strings.TrimPrefix(report.Summary+"; "+work, "; ")
+	if len(s.Tools) > 0 && !namesWork && !record.ProvesNoWork(s.Verdict) {
+		// The summary must not lose its cause.
+		if summary := strings.TrimPrefix(report.Summary+"; "+work, "; "); len(summary) <= maxSummaryBytes {
+			report.Summary = summary
+		}
 		report.Message = text.AppendSentence(report.Message, "During the task, "+work)
 	}
 
@@ -36,6 +39,13 @@ func (s *statusDraft) completeFailure(report record.Report) record.Report {
 		report.Message = text.AppendSentence(report.Message, "spec.retry doesn't apply "+obstacle)
 	}
 	return report
+}
+
+// hasDoneNoWork reports whether the draft's task has ended without a rejection, and none of the job's tasks has done
+// any work. A retry then needs no force.
+func (s *statusDraft) hasDoneNoWork() bool {
+	status := &s.DelegationStatus
+	return s.State.Terminal() && !record.HasRejection(status) && s.decision.record.Work(status) == record.WorkNone
 }
 
 // describeCalledTools names the expected tool that the task has called, or else its last tools, as in "look or ship may
@@ -85,16 +95,43 @@ func (dec jobDecision) calledExpectedTool(draft *statusDraft) string {
 }
 
 // hasRetryableFailure reports whether spec.retry covers the way in which the task has ended. That takes proof that it
-// has called no tool, unless the job is safeToRepeat.
+// has done no work, unless the job is safeToRepeat.
 func (dec jobDecision) hasRetryableFailure(draft *statusDraft) bool {
 	// A tool may fail because it was rejected, and a retry would ask for the same approval again.
-	if draft.State != v1alpha1.TaskStateFailed || record.HasRejection(&draft.DelegationStatus) {
+	if record.HasRejection(&draft.DelegationStatus) || dec.mayHaveFinishedEarlier(draft) {
 		return false
+	}
+	if draft.State != v1alpha1.TaskStateFailed {
+		return dec.hasRetryableCall(draft)
 	}
 
 	// A restore doesn't revoke safeToRepeat for a failure that the task itself shows, unless the job expects tools.
 	mayRepeat := dec.mayRepeatWork() || (dec.spec.SafeToRepeat && !dec.expectsTools())
 	return draft.Verdict.Outcome == v1alpha1.VerdictNoCall || mayRepeat
+}
+
+// mayHaveFinishedEarlier reports whether a job may have taken the draft's task as its final failure.
+//
+// That leaves out a rebuilt cluster's task that every format would have retried. At an agent that deduplicates, only
+// the retry finds the task that has followed it.
+func (dec jobDecision) mayHaveFinishedEarlier(draft *statusDraft) bool {
+	wasAlwaysRetried := draft.State == v1alpha1.TaskStateFailed && (dec.spec.SafeToRepeat || !draft.evidence.OnlyReads)
+	isRebuilt := dec.hasEndedBeforeAttempt(draft) && !wasAlwaysRetried
+
+	return isRebuilt || dec.hasRecordedOutcome(draft) || dec.isJudgedAnew(draft)
+}
+
+// hasRetryableCall reports whether spec.retry covers a completed task, because a failed call has kept it from its work.
+// It doesn't cover finished work that fails a check, or a review, which would be repeated until it passes.
+func (dec jobDecision) hasRetryableCall(draft *statusDraft) bool {
+	isUnmet := draft.State == v1alpha1.TaskStateCompleted && draft.Verdict.Outcome == v1alpha1.VerdictExpectationNotMet
+	isFinal := draft.endedLocally || dec.record.End != nil || len(draft.Questions) > 0
+	if !isUnmet || isFinal || !dec.mayRepeatWork() || dec.record.HasMissedTaskStart() {
+		return false
+	}
+
+	// The response is gone when a scheduled retry is checked again.
+	return draft.evidence.FailsBeforeWork || dec.hasScheduledRetry()
 }
 
 // describeRetryObstacle completes the sentence "spec.retry doesn't apply …". It returns "" if the job has no retries,
@@ -111,8 +148,10 @@ func (dec jobDecision) describeRetryObstacle(draft *statusDraft, reason v1alpha1
 	switch {
 	case record.HasRejection(&draft.DelegationStatus):
 		return "after a rejection"
+	case dec.mayHaveFinishedEarlier(draft):
+		return "to a task from before a restore or a rebuild"
 	case !isLost && draft.State != v1alpha1.TaskStateFailed:
-		return "unless the agent reports the task as failed"
+		return "unless the agent reports the task as failed, or a safeToRepeat job's call fails before any work or question"
 	case dec.spec.SafeToRepeat && dec.record.HasMissedTaskStart():
 		return "to a task from before a restore or a rebuild"
 	case dec.spec.SafeToRepeat:

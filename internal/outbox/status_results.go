@@ -62,8 +62,9 @@ func (dec *decision) needsWholeResults(draft *statusDraft) bool {
 	}
 
 	inheritsSuccess := dec.record.Predecessor().Reason == v1alpha1.ReasonCompleted
+	recordsSuccess := dec.record.RecordedOutcome(draft.TaskID).Reason == v1alpha1.ReasonCompleted
 	restoresSuccess := dec.record.End != nil && dec.record.HasMissedTaskStart()
-	return !inheritsSuccess && !restoresSuccess && !jobDecision{dec}.hasEndedUnjudged()
+	return !inheritsSuccess && !restoresSuccess && !recordsSuccess
 }
 
 func explainMissingResult(status *v1alpha1.DelegationStatus) *record.Report {

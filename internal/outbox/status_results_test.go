@@ -4,7 +4,7 @@
 package outbox
 
 import (
-	"strings"
+	"regexp"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -60,7 +60,7 @@ func TestAReceiptPassesItsSuccessOnWithoutTheResult(t *testing.T) {
 		"of today's format": func(*v1alpha1.DelegationReceipt) {},
 		"of an earlier format, whose job has lacked its result too": func(receipt *v1alpha1.DelegationReceipt) {
 			receipt.Spec.Reason = v1alpha1.ReasonResultMissing
-			receipt.Spec.Journal = strings.Replace(receipt.Spec.Journal, `,"judged":true`, "", 1)
+			receipt.Spec.Journal = regexp.MustCompile(`,"outcome":.*`).ReplaceAllString(receipt.Spec.Journal, "}")
 		},
 	}
 

@@ -21,6 +21,7 @@ import (
 // or nil if that is lost. A job that may still get a retry stays Pending.
 func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 	evidence := dec.evidenceOf(result)
+	draft.evidence = *evidence
 
 	// The tools of a lost response were applied together with the task's state; see planUnstoredTask.
 	if result != nil {
@@ -51,16 +52,51 @@ func (dec jobDecision) applyEnd(draft *statusDraft, result *CallResult) {
 
 // applySuccessVerdict sets the verdict on a report of success, if there is one. result is nil if the response is lost.
 func (dec jobDecision) applySuccessVerdict(draft *statusDraft, evidence *Evidence, result *CallResult) {
-	switch {
-	case dec.hasJournaledVerdict():
+	if dec.hasJournaledVerdict() {
 		draft.Verdict = dec.record.End.Verdict
-	case dec.hasSkippedQuestion(result):
+		return
+	}
+	if dec.hasSkippedQuestion(result) {
 		draft.Verdict = contradicted("its question was closed at the agent, without a reply from the operator")
 		draft.endedLocally = true // the task doesn't show that it has asked
-	case dec.spec.Expect != nil:
-		draft.Verdict = dec.judgeSuccess(draft, evidence)
-	default:
+		return
+	}
+
+	if dec.spec.Expect != nil {
+		dec.applyExpectation(draft, evidence)
+	} else {
 		dec.applyDefaultVerdict(draft, evidence, result)
+	}
+
+	isUnmet := draft.Verdict.Outcome == v1alpha1.VerdictExpectationNotMet
+	draft.Verdict.NoWork = isUnmet && evidence.HasWholeHistory && dec.provesNoWork(draft, evidence)
+
+	dec.applyRecordedOutcome(draft)
+}
+
+// applyRecordedOutcome overrides the verdict on a report of success, if a job has already finished with another one.
+func (dec jobDecision) applyRecordedOutcome(draft *statusDraft) {
+	recorded := dec.record.RecordedOutcome(draft.TaskID)
+	verdict := &draft.Verdict
+
+	switch recorded.Reason {
+	case v1alpha1.ReasonCompleted, v1alpha1.ReasonResultMissing:
+		draft.endedLocally = false
+		if dec.spec.Expect == nil {
+			*verdict = v1alpha1.Verdict{}
+		} else {
+			*verdict = v1alpha1.Verdict{Outcome: v1alpha1.VerdictExpectationMet, AfterRejection: verdict.AfterRejection}
+		}
+	case v1alpha1.ReasonApprovalRejected:
+		verdict.Outcome = v1alpha1.VerdictApprovalRejected
+		verdict.AfterRejection = true
+		verdict.NoWork = false
+	case v1alpha1.ReasonExpectationNotMet:
+		if verdict.Outcome != v1alpha1.VerdictExpectationNotMet {
+			verdict.Outcome = v1alpha1.VerdictExpectationNotMet
+			verdict.Message = "it has already failed an earlier check"
+		}
+		verdict.NoWork = verdict.NoWork && recorded.NoWork
 	}
 }
 
@@ -142,14 +178,24 @@ func (dec jobDecision) explainCompletion(draft *statusDraft, result *CallResult)
 		report.Summary = strings.TrimSuffix("history too large to check; "+report.Summary, "; ")
 		report.Message = text.AppendSentence(report.Message, "Its history is too large, so its calls weren't checked")
 	}
+	if dec.isJudgedAnew(draft) {
+		report.Message = text.AppendSentence(report.Message, text.JudgedAnew)
+	}
 	return report
 }
 
-// describeFailedTool names the first failure that the model has worked around, if no expectation vouches for that.
+// describeFailedTool names a failure that the model has worked around, if no expected tool vouches for that. It prefers
+// the last tool that has never succeeded, since look-ups come before the work.
 func (dec jobDecision) describeFailedTool(draft *statusDraft) string {
 	failed := slices.IndexFunc(draft.Tools, func(tool v1alpha1.ToolStatus) bool { return tool.Failed > 0 })
-	if dec.spec.Expect != nil || failed < 0 {
+	if dec.expectsTools() || failed < 0 {
 		return ""
+	}
+
+	for _, tool := range slices.Backward(draft.Tools) {
+		if tool.Failed > 0 && tool.Succeeded == 0 {
+			return tool.Name + " never succeeded"
+		}
 	}
 
 	tool := draft.Tools[failed]

@@ -30,6 +30,7 @@ func TestRequestedRetry(t *testing.T) {
 				Number:          1,
 				EarlierTasks:    1,
 				EarlierAttempts: 1,
+				NoWork:          true,
 				Requested:       true,
 				Request:         1,
 				Author:          "anna",

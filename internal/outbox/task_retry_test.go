@@ -43,7 +43,7 @@ func TestAutomaticRetry(t *testing.T) {
 			wantPhase:   v1alpha1.PhasePending,
 			wantReason:  v1alpha1.ReasonRetrying,
 			wantMessage: []string{"begins at"},
-			check:       beginsRetry(record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1}),
+			check:       beginsRetry(record.Retry{Number: 1, EarlierTasks: 1, EarlierAttempts: 1, NoWork: true}),
 		},
 		"the retry has a new messageId, and its attempts count on": {
 			given: func(w *world) {

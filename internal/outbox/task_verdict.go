@@ -7,11 +7,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -22,14 +20,14 @@ import (
 //	completes             meets spec.expect                               ExpectationMet
 //	completes             doesn't, after a rejection, and proves no call  ApprovalRejected
 //	completes             doesn't                                         ExpectationNotMet
-//	fails                 proves no call                                  NoCall, which permits spec.retry
-//	fails                 has a call, or the job expects one              FailedAfterWork
-//	expires its question  proves no call                                  NoCall
+//	fails                 proves no work                                  NoCall, which permits spec.retry
+//	fails                 may have worked, or a tool is expected          FailedAfterWork
+//	expires its question  proves no work                                  NoCall
 //
 // task_verdict_default.go judges a completed task if the job has no spec.expect.
 
 // evidenceOf returns the evidence in a response. result is nil if the response is lost. In that case, or if it was read
-// for an earlier spec, the evidence meets no expectation and rules out no call.
+// for an earlier spec, the evidence meets no expectation and rules out no work.
 func (dec jobDecision) evidenceOf(result *CallResult) *Evidence {
 	if result != nil && result.Evidence.IsFor(dec.Delegation) {
 		return result.Evidence
@@ -45,7 +43,8 @@ func (dec jobDecision) applyTools(draft *statusDraft, evidence *Evidence) {
 	}
 
 	outcome := draft.Verdict.Outcome
-	isSettled := outcome == v1alpha1.VerdictFailedAfterWork || (outcome == v1alpha1.VerdictNoCall && !evidence.HasCalls)
+	showsWork := evidence.HasCalls && !evidence.OnlyReads
+	isSettled := outcome == v1alpha1.VerdictFailedAfterWork || (outcome == v1alpha1.VerdictNoCall && !showsWork)
 	if !draft.reportsSuccess() && !isSettled {
 		draft.Verdict = dec.judgeFailure(draft, evidence)
 	}
@@ -53,24 +52,19 @@ func (dec jobDecision) applyTools(draft *statusDraft, evidence *Evidence) {
 
 // judgeFailure returns the verdict on a task that has failed or was canceled, or the zero value if there is none.
 //
-// Any call counts, whatever it has returned: a tool can pay and then report an error, and a job can misspell its tool,
-// omit one, or name one that runs inside a sub-agent.
+// Any call but a read counts, whatever it has returned: a tool can pay and then report an error, and a job can misspell
+// its tool, omit one, or name one that runs inside a sub-agent.
 func (dec jobDecision) judgeFailure(draft *statusDraft, evidence *Evidence) v1alpha1.Verdict {
 	replies := dec.replyIntent(draft, evidence)
 	verdict := v1alpha1.Verdict{AfterRejection: replies == wire.Rejects}
 
 	hasCalls := evidence.HasCalls || len(draft.Tools) > 0
-	inheritsWork := dec.record.Predecessor().Reason == v1alpha1.ReasonFailedAfterWork
-
-	showsAllWork := dec.Agent.ReportsAllWork && evidence.ShowsAllCalls
-	provesNoCall := showsAllWork && !hasCalls && !inheritsWork
-
 	hasUnrepeatableCalls := hasCalls && !dec.spec.SafeToRepeat
-	mayHaveWorked := hasUnrepeatableCalls || dec.expectsTools() || inheritsWork
+	mayHaveWorked := hasUnrepeatableCalls || dec.expectsTools() || dec.inheritsWork(draft)
 	needsCheck := mayHaveWorked || verdict.AfterRejection
 
 	switch {
-	case provesNoCall && (draft.hasFailed() || dec.hasQuestionTimedOut()):
+	case dec.provesNoWork(draft, evidence) && (draft.hasFailed() || dec.hasQuestionTimedOut()):
 		verdict.Outcome = v1alpha1.VerdictNoCall
 	case needsCheck && draft.hasFailed():
 		verdict.Outcome = v1alpha1.VerdictFailedAfterWork
@@ -81,22 +75,50 @@ func (dec jobDecision) judgeFailure(draft *statusDraft, evidence *Evidence) v1al
 	return verdict
 }
 
-// judgeSuccess returns the verdict on a report of success, for a job with spec.expect.
+// provesNoWork reports whether the task has called no tool, or has only read.
+func (dec jobDecision) provesNoWork(draft *statusDraft, evidence *Evidence) bool {
+	showsAllWork := dec.Agent.ReportsAllWork && evidence.ShowsAllCalls
+	hasCalls := evidence.HasCalls || len(draft.Tools) > 0
+
+	return showsAllWork && (!hasCalls || evidence.OnlyReads) && !dec.inheritsWork(draft)
+}
+
+// inheritsWork reports whether a job has already found that the task may have done its work before it failed.
+func (dec jobDecision) inheritsWork(draft *statusDraft) bool {
+	recorded := cmp.Or(dec.record.RecordedOutcome(draft.TaskID).Reason, dec.record.Predecessor().Reason)
+	return recorded == v1alpha1.ReasonFailedAfterWork
+}
+
+// applyExpectation sets the verdict on a report of success, for a job with spec.expect.
+func (dec jobDecision) applyExpectation(draft *statusDraft, evidence *Evidence) {
+	draft.Verdict = dec.judgeSuccess(draft, evidence)
+
+	// After a restore without the status, the model's words would meet the expectation.
+	hidesRejection := draft.Verdict.AfterRejection && evidence.Replies != wire.Rejects
+	if hidesRejection && evidence.Unmet == "" && !dec.expectsTools() {
+		draft.endedLocally = true
+	}
+}
+
 func (dec jobDecision) judgeSuccess(draft *statusDraft, evidence *Evidence) v1alpha1.Verdict {
 	replies := dec.replyIntent(draft, evidence)
-	unmet := cmp.Or(evidence.Unmet, dec.checkNamesAfter(replies))
+	unmet := cmp.Or(evidence.Unmet, dec.checkEvidenceAfter(replies))
 
 	verdict := v1alpha1.Verdict{
 		Message:        shorten(unmet),
 		AfterRejection: replies == wire.Rejects,
 	}
 
-	calledNoExpectedTool := evidence.ShowsAllCalls && dec.calledExpectedTool(draft) == ""
+	// If only the rejection voids the model's words, a later reply may have had the work done after all.
+	mayBeDone := evidence.Unmet == "" && (evidence.ProceedsAfterRejection || draft.proceedsAfterRejection())
+	if dec.expectsTools() {
+		mayBeDone = !evidence.ShowsAllCalls || dec.calledExpectedTool(draft) != ""
+	}
 
 	switch {
 	case unmet == "":
 		verdict.Outcome = v1alpha1.VerdictExpectationMet
-	case verdict.AfterRejection && (!dec.expectsTools() || calledNoExpectedTool):
+	case verdict.AfterRejection && !mayBeDone:
 		verdict.Outcome = v1alpha1.VerdictApprovalRejected
 	default:
 		verdict.Outcome = v1alpha1.VerdictExpectationNotMet
@@ -120,9 +142,13 @@ func (dec jobDecision) describeWork(draft *statusDraft, evidence *Evidence, repl
 	return "a tool may have run"
 }
 
-// checkNamesAfter returns why a tool's name alone is no evidence after the given replies, or "" if it is. A tool that
-// asks for its own approval reports a rejection like any other result, and a later approval may be for another call.
-func (dec jobDecision) checkNamesAfter(replies wire.Intent) string {
+// checkEvidenceAfter returns why the expected evidence doesn't count after the given replies, or "" if it does. A tool
+// that asks for its own approval reports a rejection like any other result, and a later approval may be for another
+// call.
+func (dec jobDecision) checkEvidenceAfter(replies wire.Intent) string {
+	if replies == wire.Rejects && !dec.expectsTools() {
+		return "the model's words are no evidence after a rejection"
+	}
 	if replies == wire.Proceeds || !slices.ContainsFunc(dec.expectedTools(), v1alpha1.ExpectedTool.IsNameOnly) {
 		return ""
 	}
@@ -175,39 +201,4 @@ func (dec jobDecision) describeRepeatedTool(draft *statusDraft) string {
 		return fmt.Sprintf("%s may have run %d times", tool.Name, tool.Calls())
 	}
 	return ""
-}
-
-// explainVerdict builds the report for a verdict that fails the job, or returns nil for any other.
-func (dec jobDecision) explainVerdict(draft *statusDraft) *record.Report {
-	verdict := draft.Verdict
-
-	switch verdict.Outcome {
-	case v1alpha1.VerdictFailedAfterWork:
-		state := strings.TrimSuffix(explainState(draft).Message, ".")
-		return dec.explain(text.FailedAfterWork, "work", verdict.Message, "state", state)
-	case v1alpha1.VerdictApprovalRejected:
-		return dec.explainRejectedJob(draft)
-	case v1alpha1.VerdictExpectationNotMet:
-		if dec.spec.Expect == nil {
-			return dec.explainContradiction(draft)
-		}
-
-		tool := dec.calledExpectedTool(draft)
-		if verdict.AfterRejection && tool != "" {
-			return dec.explain(text.RejectedAfterWork, "tool", tool, "cause", verdict.Message)
-		}
-		return dec.explain(text.ExpectationNotMet, "cause", verdict.Message)
-	default:
-		return nil
-	}
-}
-
-// explainRejectedJob builds the report for a job that has ended after a rejection. A graph's plain node may have taken
-// that rejection as a yes, and no call would show it.
-func (dec jobDecision) explainRejectedJob(draft *statusDraft) *record.Report {
-	template := text.ApprovalRejected
-	if draft.State == v1alpha1.TaskStateCompleted && !dec.Agent.ReportsAllWork {
-		template = text.RejectionLeftToAgent
-	}
-	return dec.explain(template, "reply", draft.describeRejectingReply())
 }

@@ -8,12 +8,10 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/outbox/text"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
-// This file judges a report of success for a job without spec.expect. The agent's word counts only if nothing that the
-// operator has seen contradicts it.
+// This file judges a report of success for a job without spec.expect. The job succeeds only if nothing that the
+// operator has seen contradicts that report.
 //
 //	the operator has seen                          the verdict
 //	a rejection, and then a reply that is none     ExpectationNotMet
@@ -28,7 +26,7 @@ import (
 // would otherwise complete.
 func (dec jobDecision) applyDefaultVerdict(draft *statusDraft, evidence *Evidence, result *CallResult) {
 	draft.Verdict = v1alpha1.Verdict{}
-	if dec.record.Predecessor().Phase == v1alpha1.PhaseCompleted || dec.hasEndedUnjudged() {
+	if dec.record.Predecessor().Phase == v1alpha1.PhaseCompleted {
 		return
 	}
 
@@ -73,13 +71,4 @@ func (dec jobDecision) needsResult() bool {
 	knowsNoOutcome := dec.status.State == "" && dec.record.End == nil && dec.record.Predecessor().Phase == ""
 	hasLostStatus := dec.record.IsFromBackup() && knowsNoOutcome
 	return dec.spec.Output.Store != v1alpha1.OutputNone && !hasLostStatus
-}
-
-// explainContradiction suggests a spec.expect, unless the task has left a question, for which no evidence makes up.
-func (dec jobDecision) explainContradiction(draft *statusDraft) *record.Report {
-	template := text.Contradicted
-	if question := draft.LatestQuestion(); question != nil && !question.HasFinalReply() {
-		template = text.ContradictedAfterQuestion
-	}
-	return dec.explain(template, "cause", draft.Verdict.Message)
 }

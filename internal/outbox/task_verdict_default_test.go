@@ -12,7 +12,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
-var declinedCard = Evidence{Contradiction: "its last call of pay has failed", Tools: []v1alpha1.ToolStatus{{Name: "pay", Failed: 1}}}
+var declinedCard = Evidence{Contradiction: "the last call of pay has failed", Tools: []v1alpha1.ToolStatus{{Name: "pay", Failed: 1}}}
 
 func TestATaskThatCompletesWithoutAnExpectation(t *testing.T) {
 	runCases(t, map[string]testCase{
@@ -57,7 +57,7 @@ func TestATaskThatCompletesWithoutAnExpectation(t *testing.T) {
 			given:       func(w *world) { w.CompleteWith(declinedCard) },
 			wantPhase:   v1alpha1.PhaseFailed,
 			wantReason:  v1alpha1.ReasonExpectationNotMet,
-			wantMessage: []string{"its last call of pay has failed", "mark the job as done", "spec.expect"},
+			wantMessage: []string{"the last call of pay has failed", "mark the job as done", "spec.expect"},
 		},
 		"after a failure that the model has worked around names that failure": {
 			given: func(w *world) {
@@ -66,6 +66,20 @@ func TestATaskThatCompletesWithoutAnExpectation(t *testing.T) {
 			wantPhase:  v1alpha1.PhaseCompleted,
 			wantReason: v1alpha1.ReasonCompleted,
 			check:      hasSummary("pay failed in 1 of 2 calls"),
+		},
+		"after several such failures names the last tool that never succeeded": {
+			given: func(w *world) {
+				w.CompleteWith(Evidence{Tools: []v1alpha1.ToolStatus{{Name: "look", Failed: 1, Succeeded: 2}, {Name: "pay", Failed: 1}}})
+			},
+			wantPhase:  v1alpha1.PhaseCompleted,
+			wantReason: v1alpha1.ReasonCompleted,
+			check:      hasSummary("pay never succeeded"),
+		},
+		"with a look-up whose data says no names the mark as a remedy": {
+			given:       func(w *world) { w.CompleteWith(Evidence{Contradiction: "it has failed", EndsWithFailureByData: true}) },
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonExpectationNotMet,
+			wantMessage: []string{"mark it as read-only"},
 		},
 		"with neither a result nor a tool's success fails": {
 			given: func(w *world) {
@@ -127,6 +141,9 @@ func TestAnOutcomeOutlastsARestoreWithoutTheStatusAndAReceipt(t *testing.T) {
 		"a success of an earlier format isn't judged again": {
 			first: complete(Evidence{}), again: complete(declinedCard), endedEarlier: true, wantSuccess: true,
 		},
+		"a failure of an earlier format isn't either": {
+			first: complete(declinedCard), again: complete(Evidence{}), endedEarlier: true,
+		},
 		"a success of an earlier format needs no whole result": {
 			first: complete(Evidence{}), again: tooLarge, endedEarlier: true, wantSuccess: true,
 		},
@@ -151,6 +168,7 @@ func TestAnOutcomeOutlastsARestoreWithoutTheStatusAndAReceipt(t *testing.T) {
 				assert.Same(t, "the first success", record.HasSucceeded(&w.Delegation.Status), tc.wantSuccess)
 				if tc.endedEarlier {
 					w.MakeJournalEarlier()
+					w.Settle()
 				}
 
 				w = bringBack(w)
@@ -233,6 +251,6 @@ func (w *world) MakeJournalEarlier() {
 	w.t.Helper()
 
 	journal := w.Journal()
-	journal.Unjudged = true
+	journal.EarlierFormat = 3
 	w.SetJournal(journal)
 }

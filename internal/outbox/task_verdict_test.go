@@ -9,7 +9,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
@@ -299,7 +298,8 @@ func TestAnExpiredQuestionShowsNoWorkOnlyOnProof(t *testing.T) {
 			evidence: wholeHistory(),
 			want:     true,
 		},
-		"a missing history isn't": {},
+		"so is one with only reads": {evidence: onlyReads(), want: true},
+		"a missing history isn't":   {},
 		"any call counts, even one that isn't listed": {
 			evidence: Evidence{ShowsAllCalls: true, HasCalls: true},
 		},
@@ -321,7 +321,7 @@ func TestAnExpiredQuestionShowsNoWorkOnlyOnProof(t *testing.T) {
 			w.Settle()
 
 			assert.Same(t, "the reason", w.Delegation.Status.Reason(), v1alpha1.ReasonDeadlineExceeded)
-			assert.Same(t, "ShowsNoWork", record.ShowsNoWork(w.Delegation), tc.want)
+			assert.Same(t, "whether a retry needs force", w.Delegation.Status.RetryNeedsForce, !tc.want)
 		})
 	}
 }

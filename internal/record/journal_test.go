@@ -22,7 +22,7 @@ var start = time.Date(2026, 9, 30, 12, 0, 0, 123456789, time.UTC)
 // fullJournal is what a release wrote for fullAttempt. Releases have to read each other's journals, since both run during a rolling update.
 const fullJournal = `{"format":1,"number":2,"holder":"manager-1_a",` +
 	`"first":"2026-09-30T11:00:00.123456789Z","started":"2026-09-30T12:00:00.123456789Z","deadline":"2026-09-30T12:00:30.123456789Z",` +
-	`"endpoint":"sha256:endpoint","body":"sha256:body","credentials":"4711","judged":true}`
+	`"endpoint":"sha256:endpoint","body":"sha256:body","credentials":"4711","judged":true,"rules":5}`
 
 func TestSetJournal(t *testing.T) {
 	cases := map[string]struct {
@@ -81,11 +81,11 @@ func TestParseJournal(t *testing.T) {
 	}{
 		"a journal with all fields is read": {text: fullJournal, want: fullAttempt()},
 		"fields of a later release are ignored": {
-			text: `{"number":1,"body":"sha256:body","deadline":"2026-09-30T12:00:00Z","shard":3,"judged":true}`,
+			text: `{"number":1,"body":"sha256:body","deadline":"2026-09-30T12:00:00Z","shard":3,"judged":true,"rules":5}`,
 			want: minimal,
 		},
 		"a journal that was edited by hand is read": {
-			text: "{\n  \"body\": \"sha256:body\",\n  \"deadline\": \"2026-09-30T12:00:00Z\",\n  \"number\": 1,\n  \"judged\": true\n}\n",
+			text: "{\n  \"body\": \"sha256:body\",\n  \"deadline\": \"2026-09-30T12:00:00Z\",\n  \"number\": 1,\n  \"judged\": true,\n  \"rules\": 5\n}\n",
 			want: minimal,
 		},
 	}
@@ -100,7 +100,7 @@ func TestParseJournal(t *testing.T) {
 // Other releases have to read this JSON.
 func TestJournalOfARetryHasAStableFormat(t *testing.T) {
 	const member = `"retry":{"number":2,"earlierTasks":1,"earlierAttempts":1,"started":"2026-09-30T12:00:00.123456789Z",` +
-		`"requested":true,"forced":false,"request":3,"author":"anna"},"judged":true`
+		`"requested":true,"forced":false,"request":3,"author":"anna"},"judged":true,"rules":5`
 	retry := Retry{Number: 2, EarlierTasks: 1, EarlierAttempts: 1, Started: start, Requested: true, Request: 3, Author: "anna"}
 
 	cases := map[string]struct {
@@ -113,7 +113,7 @@ func TestJournalOfARetryHasAStableFormat(t *testing.T) {
 		},
 		"with an attempt": {
 			journal:  Journal{Attempt: new(fullAttempt()), Retry: retry},
-			wantText: strings.TrimSuffix(fullJournal, `"judged":true}`) + member + "}",
+			wantText: strings.TrimSuffix(fullJournal, `"judged":true,"rules":5}`) + member + "}",
 		},
 	}
 

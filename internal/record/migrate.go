@@ -17,6 +17,13 @@ import (
 // StatusFormat is the format of the statuses that this manager writes. Formats 1 to 3 didn't record their number.
 const StatusFormat = 4
 
+const (
+	// rulesFormat is the format that has last changed how a task is judged.
+	rulesFormat = 5
+	// unjudgedFormat is the last format that took the agent's word for a success.
+	unjudgedFormat = 3
+)
+
 // NeedsMigration reports whether a job's status has an earlier format, and may lack something that decides about a
 // retry. Any other status means the same in each format. d may have been stripped by the cache.
 func NeedsMigration(d *v1alpha1.Delegation) bool {
@@ -146,6 +153,17 @@ func (j *journalJSON) migrate(text string, d *v1alpha1.Delegation) {
 	isForcedInSpec := request != nil && request.Force && request.Number == j.Retry.Request
 	if j.Retry.Requested && isForcedInSpec && !recordsForce(text) {
 		j.Retry.Forced = true
+	}
+}
+
+func (j *journalJSON) earlierFormat() int {
+	switch {
+	case !j.Judged:
+		return unjudgedFormat
+	case j.Rules < rulesFormat:
+		return rulesFormat - 1
+	default:
+		return 0
 	}
 }
 

@@ -306,11 +306,6 @@ func (r *Record) HasMissedTaskStart() bool {
 	return r.Attempt == nil || r.JournalInferred || r.IsFromBackup()
 }
 
-// RecoversUnjudgedTask reports whether the journal is all that is left of a task from formats 1 to 3.
-func (r *Record) RecoversUnjudgedTask() bool {
-	return r.Unjudged && r.Status.State == "" && r.HasMissedTaskStart()
-}
-
 // FirstAttemptTime returns the start of the latest retry's first attempt, or the creation time if there is none.
 func (r *Record) FirstAttemptTime() time.Time {
 	if r.Attempt == nil {

@@ -86,7 +86,8 @@ func (r *Record) ExplainRefusedRetry() string {
 	if request.MessageID != r.SentMessageID() {
 		return fmt.Sprintf("it refers to message %s, and the latest one is %s", request.MessageID, r.SentMessageID())
 	}
-	if NeedsForce(&r.Status) && !request.Force {
+	needsForce := NeedsForce(&r.Status) && r.Work(CurrentStatus(r.Delegation)) != WorkNone
+	if needsForce && !request.Force {
 		return "the work may have been done, and the request lacks force"
 	}
 

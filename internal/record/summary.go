@@ -52,6 +52,8 @@ type Summary struct {
 	SpecObserved bool
 	// NeedsMigration is true if the status has to be rewritten in the current format.
 	NeedsMigration bool
+	// LacksOutcome is true if the outcome in the status has to be written to the journal.
+	LacksOutcome bool
 
 	// MessageID is the ID of the first message.
 	MessageID string
@@ -159,6 +161,7 @@ func (r *Record) Summarize() *Summary {
 		HasFixedContext: d.Spec.ContextID != "",
 		SpecObserved:    status.ObservedGeneration == d.Generation,
 		NeedsMigration:  NeedsMigration(d),
+		LacksOutcome:    LacksOutcome(d),
 
 		MessageID:     MessageID(d),
 		SentMessageID: r.SentMessageID(),

@@ -41,16 +41,6 @@ func IsDeclined(d *v1alpha1.Delegation) bool {
 	return d.Status.Reason().Class() == v1alpha1.ClassDeclined && IsFinished(d)
 }
 
-// ProvesNoCall reports whether a job's latest task is known to have ended before it called any tool.
-func ProvesNoCall(d *v1alpha1.Delegation) bool {
-	return CurrentStatus(d).Verdict.Outcome == v1alpha1.VerdictNoCall
-}
-
-// ShowsNoWork reports whether a job has ended at an expired question, before any call.
-func ShowsNoWork(d *v1alpha1.Delegation) bool {
-	return d.Status.Reason() == v1alpha1.ReasonDeadlineExceeded && ProvesNoCall(d)
-}
-
 // EarlierTools returns the calls of each tool, summed over the tasks before a job's latest one.
 func EarlierTools(status *v1alpha1.DelegationStatus) []v1alpha1.ToolStatus {
 	var tools []v1alpha1.ToolStatus

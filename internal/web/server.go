@@ -23,6 +23,7 @@ import (
 	"k8s.io/utils/lru"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
@@ -255,7 +256,7 @@ var templateFuncs = template.FuncMap{
 	"latest":               describeLatest,
 	"literal":              func(text string) template.HTML { return renderLiteral(text, nil) },
 	"lostResponse":         screen.DescribeLostResponse,
-	"mayBeDone":            state.MayBeDone,
+	"mayBeDone":            func(d *v1alpha1.Delegation) bool { return record.WorkOf(d) == record.WorkDone },
 	"metadata":             screen.Metadata,
 	"needsCorrection":      state.NeedsCorrection,
 	"queue":                describeQueue,

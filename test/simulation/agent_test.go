@@ -480,6 +480,7 @@ func (a *agent) newTask(c call) *task {
 	}
 	t.willFail = earlierTasks < t.Failures
 	t.pretends = !t.willFail && earlierTasks < t.Failures+t.Pretenses
+	t.failsToRead = !t.willFail && earlierTasks < t.Failures+t.FailedReads
 
 	return t
 }

@@ -135,7 +135,8 @@ func looksUnsent(d *v1alpha1.Delegation) bool {
 // completed or still may.
 func (h *history) checkAdviceAdmitsRepetition(v *version, t *task) {
 	isUnsuccessful := !t.isOpenAt(v.at) && t.stepAt(v.at).state != completed
-	if isUnsuccessful || !isFollowing(v.delegation, t) {
+	hasNoWork := v.delegation.Status.Verdict.NoWork && !t.hasCalledToolIn(completed)
+	if isUnsuccessful || hasNoWork || !isFollowing(v.delegation, t) {
 		return
 	}
 

@@ -236,7 +236,7 @@ func (h *history) checkVerdict(j *job, old *v1alpha1.Delegation, v *version) {
 func (h *history) checkAgentsWord(j *job, v *version) {
 	d := v.delegation
 	t := h.findTask(d.Status.TaskID)
-	isInherited := journalField(d, "predecessor.phase").Str == string(v1alpha1.PhaseCompleted) || !journalField(d, "judged").Bool()
+	isInherited := journalField(d, "predecessor.phase").Str == string(v1alpha1.PhaseCompleted) || journalField(d, "outcome").Exists()
 	succeededByItself := record.HasSucceeded(&d.Status) && !isResolvedAsDone(d) && !isInherited
 	if t == nil || !succeededByItself {
 		return
@@ -273,7 +273,8 @@ func (h *history) checkReasonOfFailure(j *job, t *task, v *version) {
 	}
 }
 
-// checkNoRerun checks that only a user's force begins a retry or an attempt after the agent has reported success.
+// checkNoRerun checks that only a user's force begins a retry or an attempt after the agent has reported success, unless
+// the task has done no work.
 func (h *history) checkNoRerun(j *job, old *v1alpha1.Delegation, v *version) {
 	d := v.delegation
 	reportsSuccess := old.Status.State == completed || hasUnmetExpectation(old)
@@ -284,7 +285,7 @@ func (h *history) checkNoRerun(j *job, old *v1alpha1.Delegation, v *version) {
 	beginsRetry := d.Status.Delivery.Retry > old.Status.Delivery.Retry
 	request := d.Spec.RetryRequest
 	isForced := request != nil && request.Force && request.MessageID == old.Status.Delivery.MessageID
-	if beginsRetry && !isForced && !h.hasTaskFor(d.Status.Delivery.MessageID, v) {
+	if beginsRetry && !isForced && !h.repeatsNoWork(old) && !h.hasTaskFor(d.Status.Delivery.MessageID, v) {
 		h.violate(promiseNoRerun, "%s is %s, and is retried at %s without force", j, describe(old), h.when(v.at))
 	}
 	if readAttempt(d) > readAttempt(old) {

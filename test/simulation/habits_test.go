@@ -78,6 +78,10 @@ func (t team) inventScript(name string) script {
 		}
 	}
 
+	if s.Evidence == noEvidence && t.w.newDice("reads", s.Name).chance(20) {
+		s.FailedReads = 1
+	}
+
 	s.HasLargeResult = s.HasLargeResult && t.mayUseStore(s)
 	return s
 }

@@ -81,6 +81,7 @@ func allScenarios() map[string]func(*world) {
 		inputTimeoutScenarios,
 		lifecycleScenarios,
 		migrationScenarios,
+		readScenarios,
 		newestCallScenarios,
 		pollScenarios,
 		pushScenarios,

@@ -45,6 +45,8 @@ type script struct {
 	ExpectsNothing bool `json:"expectsNothing,omitempty"`
 	// Pretenses is how many tasks after the failures complete although that tool has declined.
 	Pretenses int `json:"pretenses,omitempty"`
+	// FailedReads is how many tasks after the failures complete although their only call, a read, has failed.
+	FailedReads int `json:"failedReads,omitempty"`
 	// ToolAsksItself makes that tool report a rejection like any other result, and not as an error.
 	ToolAsksItself bool `json:"toolAsksItself,omitempty"`
 	// HasLargeResult makes the result too large for the status, so that it needs a store.
@@ -65,6 +67,8 @@ type task struct {
 	willFail  bool
 	// pretends is true if the task completes without having done its work.
 	pretends bool
+	// failsToRead is true if the task is one of the FailedReads.
+	failsToRead bool
 	// misleadsNextPoll makes one poll show the task as completed.
 	misleadsNextPoll bool
 	history          []json.RawMessage
@@ -198,6 +202,9 @@ func (t *task) encode() map[string]any {
 func (t *task) historyIn(state v1alpha1.TaskState) []json.RawMessage {
 	if t.Explains && state.Interrupted() {
 		return slices.Concat(t.history, t.grounds())
+	}
+	if t.failsToRead && state == completed {
+		return slices.Concat(t.history, failedRead)
 	}
 	if !t.hasCalledToolIn(state) {
 		return t.history

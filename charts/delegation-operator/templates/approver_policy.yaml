@@ -46,11 +46,12 @@ spec:
   - name: oldStatus # only the operator writes it
     expression: "oldObject == null ? dyn({}) : dyn(oldObject).?status.orValue({})"
   # A decision about a later attempt would wait in the spec, and could overrule a rejection after a retry.
-  # A status without retryNeedsForce has yet to be migrated, and doesn't show a rejection.
+  # A status with neither retryNeedsForce nor noWork has yet to be migrated, and doesn't show a rejection.
   - name: overrulesExpectation
     expression: >-
       variables.oldStatus.?conditions.orValue([]).exists(c, c.type == 'Ready' && (c.reason == 'ResultMissing'
-      || c.reason == 'ExpectationNotMet' && variables.oldStatus.?retryNeedsForce.orValue(false)))
+      || c.reason == 'ExpectationNotMet' && (variables.oldStatus.?retryNeedsForce.orValue(false)
+      || variables.oldStatus.?verdict.?noWork.orValue(false))))
       && !variables.oldStatus.?verdict.?afterRejection.orValue(false)
       && variables.spec.?resolution.?attempt.orValue(0) <= variables.oldStatus.?attempts.orValue(0)
   validations:

@@ -504,7 +504,8 @@ spec:
                   reportsAllWork:
                     description: |-
                       reportsAllWork declares that all of the agent's work happens in calls of tools, and that a task's history shows
-                      each call before it runs. A failed task without any call has then done nothing, so spec.retry repeats it.
+                      each call before it runs. A failed task with no calls but read-only ones has then done nothing, so spec.retry
+                      repeats it.
                       That isn't true of a workflow's functions, a graph's plain nodes, or a sub-agent whose calls are hidden.
                       If the field is absent, the operator uses the reported-work extension in the agent's card.
                     type: boolean

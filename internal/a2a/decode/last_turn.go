@@ -4,6 +4,7 @@
 package decode
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -47,6 +48,8 @@ func (d *resultsDecoder) addMessageFromHistory() {
 	}
 	if d.task.State.Interrupted() {
 		parts = canonicalizeData(parts, nil)
+	} else if d.task.State != v1alpha1.TaskStateCompleted {
+		parts = slices.DeleteFunc(parts, d.isToolReport) // their arguments and results are no words of the model
 	}
 
 	if !isQuestionInArtifacts(d.task, joinedPreview(parts)) {
@@ -68,10 +71,22 @@ func (d *resultsDecoder) replaceStockMessage() {
 }
 
 func (d *resultsDecoder) setMessageFromHistory(parts []wire.ArtifactPart) {
-	d.task.Message = joinedPreview(parts)
+	d.task.Message = historyPreview(d.task.State, parts)
 	d.task.MessageFromResult = false
 	d.task.MessageParts = parts
 	d.task.MessageFromHistory = len(parts) > 0
+}
+
+func (d *resultsDecoder) isToolReport(part wire.ArtifactPart) bool {
+	return part.Report != nil || (part.IsData() && d.quirks.ResultList != "")
+}
+
+// historyPreview shows the data of a call only in a question, which may be about that call.
+func historyPreview(state v1alpha1.TaskState, parts []wire.ArtifactPart) string {
+	if !state.Interrupted() {
+		parts = slices.DeleteFunc(slices.Clone(parts), func(part wire.ArtifactPart) bool { return part.Report != nil })
+	}
+	return joinedPreview(parts)
 }
 
 // isQuestionInArtifacts reports whether a task asks with its artifacts, because the text of its last turn adds nothing

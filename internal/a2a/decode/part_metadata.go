@@ -28,18 +28,18 @@ func markParts(parts []wire.ArtifactPart, metadata gjson.Result) {
 	for i := range parts {
 		if parts[i].Kind == "" {
 			parts[i].Kind = kind
-			parts[i].Report = decodePartReport(parts[i])
+			parts[i].Report = decodePartReport(parts[i], metadata)
 		}
 		parts[i].MetadataDigest += digest
 	}
 }
 
 // decodePartReport returns nil unless a part is a tool's call or result.
-func decodePartReport(part wire.ArtifactPart) *wire.ToolReport {
+func decodePartReport(part wire.ArtifactPart, metadata gjson.Result) *wire.ToolReport {
 	if part.Kind != wire.PartToolCall && part.Kind != wire.PartToolResult {
 		return nil
 	}
-	return new(decodeReport(part.Kind, gjson.ParseBytes(part.Content)))
+	return new(decodeReport(part.Kind, gjson.ParseBytes(part.Content), metadata))
 }
 
 // digestMetadata hashes the members that could distinguish one step from another, and returns 0 if there are none.

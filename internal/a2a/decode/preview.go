@@ -66,7 +66,7 @@ func joinedPreview(parts []wire.ArtifactPart) string {
 func RefreshPreview(task *wire.Task) {
 	switch {
 	case task.MessageFromHistory:
-		task.Message = joinedPreview(task.MessageParts)
+		task.Message = historyPreview(task.State, task.MessageParts)
 	case task.MessageFromResult:
 		task.Message = joinedPreview(lastResultParts(task.Artifacts))
 	}

@@ -101,8 +101,9 @@ type Report struct {
 
 	// IsResult is false for the report of a call.
 	IsResult bool
-	// Data is the report as the agent has sent it.
-	Data rawjson.Object
+	// Data is the report as the agent has sent it, and Metadata that of its part.
+	Data     rawjson.Object
+	Metadata gjson.Result
 	// Value becomes Result, and BlockList becomes Blocks.
 	Value, BlockList gjson.Result
 }

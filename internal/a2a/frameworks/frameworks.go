@@ -81,9 +81,9 @@ func ReadRefusal(text string) dialect.Refusal {
 	return refusal
 }
 
-// ReadReport reads the data of a part of the kind PartToolCall or PartToolResult.
-func ReadReport(kind wire.PartKind, data gjson.Result) dialect.Report {
-	report := dialect.Report{IsResult: kind == wire.PartToolResult, Data: rawjson.AsObject(data)}
+// ReadReport reads a part of the kind PartToolCall or PartToolResult.
+func ReadReport(kind wire.PartKind, data, metadata gjson.Result) dialect.Report {
+	report := dialect.Report{IsResult: kind == wire.PartToolResult, Data: rawjson.AsObject(data), Metadata: metadata}
 	if report.IsResult {
 		report.Stage = wire.CallReturned
 	}

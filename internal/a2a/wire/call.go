@@ -9,6 +9,8 @@ type Call struct {
 	CallKey
 	Role  CallRole
 	Stage CallStage
+	// ReadOnly is true if the agent vouches that the call changes nothing.
+	ReadOnly bool
 
 	// Result is the JSON value that the tool has returned, without the framework's wrappers. It is nil until then.
 	Result []byte

@@ -113,6 +113,7 @@ func (c Call) isContinuedBy(next Call) bool {
 // advance returns the call after a report that continues it.
 func (c Call) advance(next Call) Call {
 	next.FirstTurn = c.FirstTurn
+	next.ReadOnly = c.ReadOnly
 	next.AskedForApproval = c.AskedForApproval || c.Stage == CallAwaitingApproval
 
 	if c.Stage == CallAwaitingApproval {

@@ -53,6 +53,29 @@ func TestStrippingKeepsTheSummary(t *testing.T) {
 	}
 }
 
+func TestStrippingKeepsWhetherAnEarlierFormatsOutcomeIsMissing(t *testing.T) {
+	tests := map[string]struct {
+		tools []v1alpha1.ToolStatus
+		want  bool
+	}{
+		"a job with a call might be judged otherwise": {tools: []v1alpha1.ToolStatus{{Name: "pay", Succeeded: 1}}, want: true},
+		"a job without one costs no write":            {},
+	}
+
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			d := fixtures.Completed()
+			d.Status.Tools = tc.tools
+			d.Status.Verdict = v1alpha1.Verdict{}
+			d.Annotations[v1alpha1.JournalAnnotation] = strings.Replace(d.Annotations[v1alpha1.JournalAnnotation], `,"rules":5`, "", 1)
+
+			if got := record.Summarize(strip(t, d)).LacksOutcome; got != tc.want {
+				t.Errorf("got LacksOutcome %t, want %t", got, tc.want)
+			}
+		})
+	}
+}
+
 func TestUnfinishedDelegationsAreCachedWithSpecAndStatus(t *testing.T) {
 	cases := map[string]func(*v1alpha1.Delegation){
 		"the task is in progress":    func(d *v1alpha1.Delegation) { d.Status.Phase = v1alpha1.PhaseWorking },

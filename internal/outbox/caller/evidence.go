@@ -32,10 +32,8 @@ func (m *Memory) GatherEvidence(d *v1alpha1.Delegation, targets record.Targets) 
 }
 
 func readEvidence(job *v1alpha1.Delegation, result *outbox.CallResult) *outbox.Evidence {
-	stored := record.Read(job)
-	response := expect.NewResponse(&result.Result, stored.SentMessageID())
+	response := expect.NewResponse(&result.Result, record.Read(job).SentMessageID())
 	response.Questions = job.Status.Questions
-	response.TrustsNames = stored.RecoversUnjudgedTask()
 
 	if result.Task != nil && result.Task.State.Interrupted() {
 		return &outbox.Evidence{Generation: job.Generation, Tools: expect.CountToolsSoFar(&job.Spec.JobSpec, response)}
@@ -45,9 +43,13 @@ func readEvidence(job *v1alpha1.Delegation, result *outbox.CallResult) *outbox.E
 		Generation:    job.Generation,
 		Tools:         expect.CountTools(&job.Spec.JobSpec, response),
 		HasCalls:      response.HasCalls(),
+		OnlyReads:     response.OnlyReads(),
 		ShowsAllCalls: response.ShowsAllCalls(),
 		Replies:       response.Replies(),
 
+		HasWholeHistory:        response.HasWholeHistory(),
+		FailsBeforeWork:        response.FailsBeforeWork(),
+		EndsWithFailureByData:  response.EndsWithFailureByData(),
 		ProceedsAfterRejection: response.ProceedsAfterRejection(),
 	}
 

@@ -25,11 +25,20 @@ func StartAttempt(call outbox.Call, now time.Time) record.Attempt {
 
 // ApplyAttempt makes the changes that must be stored before a message is sent.
 func ApplyAttempt(d *v1alpha1.Delegation, call outbox.Call, attempt record.Attempt) error {
+	stored := record.Read(d)
+
 	d.Spec.MessageID = record.SpecMessageID(d)
 	d.Spec.Attempted = true
 	addFinalizer(d)
 
-	return record.SetJournal(d, record.Journal{Attempt: &attempt, Retry: call.Retry, Resolution: call.Resolution})
+	// After a restore, a replay may find a task that was already judged.
+	return record.SetJournal(d, record.Journal{
+		Attempt:       &attempt,
+		Retry:         call.Retry,
+		Resolution:    call.Resolution,
+		Outcome:       stored.Outcome,
+		EarlierFormat: stored.EarlierFormat,
+	})
 }
 
 // ChangesMetadata reports whether an update needs a write of the metadata before that of the status.

@@ -127,13 +127,16 @@ func (s *sim) checkAutomaticRetry(d *v1alpha1.Delegation, task *fakeTask) {
 	hasFailed := task.current().state == v1alpha1.TaskStateFailed
 	isWithinLimit := d.Spec.Retry != nil && earlierTasks < d.Spec.Retry.Limit
 
-	isCovered := hasFailed || mayRepeatLostTask(d)
+	hasFailedCall := s.mayRepeatFailedCall(d)
+	s.hasRetriedCompletedTask = s.hasRetriedCompletedTask || hasFailedCall
+
+	isCovered := hasFailed || hasFailedCall || mayRepeatLostTask(d)
 	if !isCovered || !isWithinLimit {
 		s.violate(promiseRetries, "%s is retried with spec.retry %v; it is %s", d.Name, d.Spec.Retry, formatStatus(d))
 		return
 	}
 
-	if !hasFailed {
+	if !hasFailed && !hasFailedCall {
 		s.checkTaskIsLost(d, task)
 	}
 }

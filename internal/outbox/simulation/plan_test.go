@@ -34,6 +34,8 @@ type schedulePlan struct {
 	restores bool
 	// sharesContext is true if several jobs are sent into one context.
 	sharesContext bool
+	// failsLastCalls is true for the schedules of reads_test.go.
+	failsLastCalls bool
 	// scripted is true in a scenario, where users do nothing by themselves.
 	scripted bool
 	// freshCaches is true if the first list of a process is of the latest revision.
@@ -143,6 +145,12 @@ func (s *sim) drawPlan() schedulePlan {
 	}
 	plan.end = plan.faultPeriod + restTime
 	plan.restores = plan.agent.remembers
+
+	if s.seed%7 == 2 {
+		plan.failsLastCalls = true
+		plan.agent.showsHistory = true
+		plan.agent.directPercent = 0
+	}
 
 	if s.chance(5) {
 		plan.faultless = true

@@ -40,7 +40,7 @@ const (
 	promiseDeadline     = "a deadline alone ends no task"
 	promiseContext      = "P22: no message enters a context in which another task is unfinished"
 	promiseEvidence     = "P17: a job completes only with its evidence, a user's decision or a receipt's outcome"
-	promiseNoRerun      = "P18: an unmet expectation causes no send"
+	promiseNoRerun      = "P18: an unmet expectation repeats no work"
 	promiseWorkOnce     = "P19: no retry without consent follows a tool's work"
 	promiseSucceeded    = "Succeeded is True exactly for completed work"
 	promiseRealDoubt    = "P14: only a fault makes a message Unknown"

@@ -202,6 +202,16 @@ var removedRules = []struct {
 	},
 	{
 		removal: defects.Defect{
+			Name:      "a completed task is retried only if nothing but reads has succeeded",
+			File:      "../status_failure.go",
+			Function:  "hasRetryableCall",
+			Statement: "draft.evidence.FailsBeforeWork = true",
+		},
+		firstSeed:  2,
+		wantBroken: promiseRetries,
+	},
+	{
+		removal: defects.Defect{
 			Name:      "a call counts without a result",
 			File:      "../task_verdict.go",
 			Function:  "judgeFailure",
@@ -254,7 +264,7 @@ var removedRules = []struct {
 		removal: defects.Defect{
 			Name:      "a tool's name is no evidence after a rejection",
 			File:      "../task_verdict.go",
-			Function:  "checkNamesAfter",
+			Function:  "checkEvidenceAfter",
 			Statement: "return \"\"",
 		},
 		firstSeed:  2412,

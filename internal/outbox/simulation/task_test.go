@@ -122,6 +122,9 @@ func (s *sim) drawScript() []v1alpha1.TaskState {
 		v1alpha1.TaskStateFailed, v1alpha1.TaskStateRejected, v1alpha1.TaskStateCanceled,
 		taskVanishes, taskUnknownState, taskNeverEnds,
 	)
+	if s.plan.failsLastCalls && s.chance(85) {
+		end = v1alpha1.TaskStateCompleted
+	}
 	if s.chance(s.plan.failurePercent) {
 		// A task may fail before it has asked all its questions.
 		return append(script[:1+s.IntN(len(script))], v1alpha1.TaskStateFailed)

@@ -19,6 +19,8 @@ func (s *sim) startWorkload() {
 	percentile := s.IntN(100)
 
 	switch {
+	case s.plan.failsLastCalls:
+		s.failLastCalls()
 	case percentile < 3:
 		s.orphanTaskInContext()
 	case percentile < 8:

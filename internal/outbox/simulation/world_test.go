@@ -45,6 +45,9 @@ type sim struct {
 	// consents are what users have permitted. No restore changes them.
 	consents []consent
 
+	// hasRetriedCompletedTask is true once spec.retry has replaced a task that the agent has completed.
+	hasRetriedCompletedTask bool
+
 	// faultsEnd is when the last fault is over.
 	faultsEnd time.Duration
 	// lastCause is the number of the last event that was a retry request, or at which there were faults.

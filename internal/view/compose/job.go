@@ -178,7 +178,7 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 		return fmt.Errorf("%s is %s, and only failed jobs can be retried. %s", d.Name, d.Status.Phase, rerun)
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s was canceled, which is final. %s", d.Name, rerun)
-	case record.CurrentStatus(d).RetryNeedsForce && !r.Force:
+	case record.WorkOf(d) == record.WorkDone && !r.Force:
 		return r.explainMissingForce(d)
 	}
 	return nil
@@ -192,8 +192,6 @@ func (r Retry) explainMissingForce(d *v1alpha1.Delegation) error {
 	switch {
 	case record.IsDeclined(d):
 		return fmt.Errorf("%s isn't retried, because a reply has rejected it. To start it over anyway: %s", d.Name, force)
-	case record.ShowsNoWork(d):
-		return fmt.Errorf("%s isn't retried without --force. %s: %s", d.Name, state.NextStep(r.Prompt, d, nil).Advice, force)
 	case state.HasUsedMessageID(d):
 		return fmt.Errorf("%w. For the remedy, see %s", refusal, r.Prompt.Command("describe", d))
 	case state.HasLostTask(d):

@@ -11,7 +11,7 @@ import (
 
 // This file says what an action will do to a job.
 
-// PartlyDoneWarning precedes the retry of a job for which [state.MayBePartlyDone] is true.
+// PartlyDoneWarning precedes the retry of a job that may have done work.
 const PartlyDoneWarning = "a failed task may have done part of its work, which a retry repeats"
 
 // Consequence is what a user reads before an action.
@@ -69,9 +69,10 @@ func ConsequenceOfRetry(job *v1alpha1.Delegation) Consequence {
 		c.Effects = append(c.Effects, "These tools were already called, and may run again: "+tools)
 	}
 
-	if state.MayBeDone(job) {
+	switch record.WorkOf(job) {
+	case record.WorkDone:
 		c.Warning = "the agent may have done this work already. If you retry, the work may be done twice. Check that first"
-	} else if state.MayBePartlyDone(job) {
+	case record.WorkPossible:
 		c.Warning = PartlyDoneWarning
 	}
 	return c

@@ -68,7 +68,7 @@ func SuggestCommand(p Prompt, d *v1alpha1.Delegation) string {
 		return p.replyStep(d).Command
 	case NeedsDecision(d):
 		return p.resolveStep(d).Command
-	case failed && (record.CurrentStatus(d).RetryNeedsForce || MayBePartlyDone(d)):
+	case failed && record.WorkOf(d) != record.WorkNone:
 		return p.Command("describe", d)
 	case failed && d.Status.Phase != v1alpha1.PhaseRejected:
 		return p.Command("retry", d)

@@ -23,6 +23,7 @@ import (
 // name of its work, and then some of these words. A later task for the same work always pays and completes.
 //
 //	pay, error      call the tool, which succeeds or returns an error
+//	refused, read   call the tool, which returns an HTTP error, or a read-only one, which fails
 //	fail, ask, run  leave the task in that state, instead of completing it
 //	big, direct     return a large result, or a message instead of a task
 //	huge, silent    return a result that the cluster can't store, or none
@@ -185,6 +186,10 @@ func (p *payer) play(task *a2a.Task, script []string) {
 			p.pay(task, map[string]any{"state": "paid"})
 		case "error":
 			p.pay(task, map[string]any{"error": "the bank timed out"})
+		case "refused":
+			p.pay(task, map[string]any{"status": 402})
+		case "read":
+			failToRead(task)
 		case "fail":
 			task.Status = a2a.TaskStatus{State: a2a.TaskStateFailed, Message: say("The model is overloaded.")}
 		case "ask":
@@ -203,6 +208,15 @@ func (p *payer) play(task *a2a.Task, script []string) {
 	if task.Status.State == a2a.TaskStateCompleted && report != "" {
 		task.Artifacts = []*a2a.Artifact{{ID: "report", Parts: a2a.ContentParts{a2a.NewTextPart(report)}}}
 	}
+}
+
+func failToRead(task *a2a.Task) {
+	call := a2a.NewDataPart(map[string]any{"id": "read", "name": "look"})
+	call.Metadata = map[string]any{"type": "tool_call", "readOnly": true}
+	result := a2a.NewDataPart(map[string]any{"id": "read", "name": "look", "response": map[string]any{"error": "503"}})
+	result.Metadata = map[string]any{"type": "tool_result"}
+
+	task.History = append(task.History, a2a.NewMessage(a2a.MessageRoleAgent, call), a2a.NewMessage(a2a.MessageRoleAgent, result))
 }
 
 func (p *payer) pay(task *a2a.Task, response map[string]any) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
@@ -44,7 +45,7 @@ const (
 )
 
 // finishedStories have ended before the upgrade. Nothing may change their outcome, or reach the agent.
-var finishedStories = append(unjudgedStories(), []story{
+var finishedStories = append(otherwiseJudgedStories(), []story{
 	{name: "completed", script: "pay", before: steps(ends)},
 	{name: "completed-as-expected", script: "pay", spec: lines(expectsPay), before: steps(ends), serverSide: true},
 	{name: "large-result", script: "big", before: steps(ends), after: steps(hasLargeResult)},
@@ -76,14 +77,17 @@ var finishedStories = append(unjudgedStories(), []story{
 	{name: "restored-unmet", script: "direct", spec: lines("expect: {text: Paid}"), before: steps(ends), whileDown: steps(statusLost)},
 }...)
 
-// unjudgedStories have succeeded on the agent's word in formats 1 to 3, and wouldn't today.
-func unjudgedStories() []story {
+// otherwiseJudgedStories have ended in a way that today's rules would judge otherwise, or would retry.
+func otherwiseJudgedStories() []story {
 	var all []story
 	for _, s := range []story{
 		{name: "declined", script: "error", before: steps(ends)},
 		{name: "unapproved", script: "ask", before: steps(asks, run("reply --reject"), ends)},
 		{name: "silent", script: "silent", before: steps(ends)},
 		{name: "oversized", script: "huge", before: steps(ends)},
+		{name: "refused", script: "refused", before: steps(ends)},
+		{name: "unread", script: "read", spec: lines(retrySoon, repeatable), before: steps(ends)},
+		{name: "read-and-failed", script: "read fail", spec: lines(retrySoon), before: steps(ends)},
 	} {
 		s.agent = "listing"
 
@@ -99,7 +103,7 @@ func unjudgedStories() []story {
 
 		restored := s
 		restored.name += "-and-restored"
-		restored.whileDown = steps(statusLost)
+		restored.after = steps(hasOutcomeInJournal, statusLost)
 
 		all = append(all, s, redone, lost, restored)
 	}
@@ -116,6 +120,7 @@ var unfinishedStories = []story{
 	{name: "asking", script: "ask", spec: lines(expectsPay), before: steps(asks), after: steps(run("reply --approve"))},
 	{name: "asking-in-vain", script: "ask", before: steps(asks), after: steps(run("reply --reject"))},
 	{name: "running-in-vain", script: "error run", before: steps(works), after: steps(completes)},
+	{name: "judged-anew", script: "refused", agent: "listing", before: steps(ends), whileDown: steps(statusLost)},
 	{name: "unknown", script: "pay lose", before: steps(isUnknown), after: steps(run("resolve --resend"))},
 	{name: "retried", script: "pay fail", spec: lines(expectsPay), before: steps(ends), after: steps(run("retry --force"), isRetried)},
 	{name: "overruled", spec: lines(expectsPay), before: steps(ends), after: steps(run("resolve --done --as=editor"), succeeds)},
@@ -156,6 +161,10 @@ func asks(p *player)        { p.AwaitQuestion(p.name, 1) }
 func isUnknown(p *player)   { p.AwaitPhase(p.name, v1alpha1.PhaseUnknown) }
 func isSuspended(p *player) { p.AwaitReason(p.name, v1alpha1.ReasonSuspended) }
 func awaitsRetry(p *player) { p.AwaitReason(p.name, v1alpha1.ReasonRetrying) }
+
+func hasOutcomeInJournal(p *player) {
+	p.Await(p.name, "to have its outcome in its journal", func(d *v1alpha1.Delegation) bool { return !record.LacksOutcome(d) })
+}
 
 func succeeds(p *player) {
 	p.Await(p.name, "to succeed", func(d *v1alpha1.Delegation) bool { return d.Status.Phase == v1alpha1.PhaseCompleted })

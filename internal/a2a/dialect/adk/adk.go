@@ -66,8 +66,8 @@ const (
 	reflectedError = "ERROR_HANDLED_BY_REFLECT_AND_RETRY_PLUGIN"
 )
 
-// steps are the functions with which an agent hands over, or gives a structured answer.
-var steps = []string{"transfer_to_agent", "exit_loop", "set_model_response"}
+// steps are the functions with which an agent hands over, gives a structured answer, or ends its task.
+var steps = []string{"transfer_to_agent", "exit_loop", "set_model_response", "finish_task"}
 
 // ReadReport implements [dialect.Dialect].
 func (Dialect) ReadReport(report *dialect.Report) {

@@ -19,11 +19,12 @@ type Dialect struct{ dialect.Plain }
 // Vocabulary implements [dialect.Dialect].
 func (Dialect) Vocabulary() dialect.Vocabulary {
 	return dialect.Vocabulary{
-		Forms:        []forms.Form{hitlForm{}, confirmationForm{}},
-		Extensions:   []string{HITLExtension},
-		AnswerKeys:   []string{HITLExtension},
-		MarkPrefixes: []string{"kagent_"},
-		// The first is that of 0.10. A real total is under https://kagent.dev/extensions/usage/v1.
+		Forms:      []forms.Form{hitlForm{}, confirmationForm{}},
+		Extensions: []string{HITLExtension},
+		AnswerKeys: []string{HITLExtension},
+		// In each list, the first is that of 0.10, and the second that of 1.0.
+		MarkPrefixes: []string{"kagent_", "kagent.dev/a2a/"},
+		// A real total is under https://kagent.dev/extensions/usage/v1.
 		CallUsage:   map[string][]string{"kagent_usage_metadata": nil, "kagent.dev/a2a/usage": nil},
 		Bookkeeping: []*regexp.Regexp{regexp.MustCompile("^kagent_" + adk.BookkeepingKeys)},
 	}

@@ -54,6 +54,8 @@ func (Dialect) ReadReport(report *dialect.Report) {
 	if report.IsResult {
 		report.Error = report.Data.Text("status") == "error"
 		SetResult(report, report.Data.Get("response"))
+	} else {
+		report.ReadOnly = report.Metadata.Get("readOnly").Type == gjson.True
 	}
 }
 

@@ -56,42 +56,6 @@ func TestDoneIsOfferedFirstIfTheWorkMayBeDone(t *testing.T) {
 	}
 }
 
-func TestIsSafeToRetry(t *testing.T) {
-	cases := map[string]struct {
-		job  *v1alpha1.Delegation
-		want bool
-	}{
-		"a job that never had a task is safe": {
-			job:  newJob("Undelivered", "Undelivered"),
-			want: true,
-		},
-		"a job that failed before any call is safe": {
-			job:  newJob("Failed", "Failed", beforeWork),
-			want: true,
-		},
-		"a job that is declared safe to repeat is safe": {
-			job:  newJob("Failed", "FailedAfterWork", afterWork, safeToRepeat),
-			want: true,
-		},
-		"a job that needs force isn't":                           {job: newJob("Failed", "DeadlineExceeded", withTask, expectingPay)},
-		"a job that expects no tool and lists none isn't":        {job: newJob("Failed", "Failed", withFailedTask)},
-		"an undelivered retry of a job that had a task isn't":    {job: newJob("Undelivered", "Undelivered", withEarlierTask)},
-		"a job that got its expectation after its failure isn't": {job: newJob("Failed", "Failed", withFailedTask, expectingPay)},
-		"a job whose question was rejected isn't, even if it is safe to repeat": {
-			job: newJob("Failed", "Failed", beforeWork, safeToRepeat, func(d *v1alpha1.Delegation) { d.Status.Verdict.AfterRejection = true }),
-		},
-		"a job whose proof is from an earlier format isn't": {
-			job: newJob("Failed", "Failed", beforeWork, func(d *v1alpha1.Delegation) { d.Status.Delivery.Internal.Format = 0 }),
-		},
-	}
-
-	for name, tc := range cases {
-		t.Run(name, func(t *testing.T) {
-			assert.Equal(t, "IsSafeToRetry", IsSafeToRetry(tc.job), tc.want)
-		})
-	}
-}
-
 func TestAdviceForARetrySaysWhatMayHaveRun(t *testing.T) {
 	cases := map[string]struct {
 		job         *v1alpha1.Delegation
@@ -101,11 +65,11 @@ func TestAdviceForARetrySaysWhatMayHaveRun(t *testing.T) {
 		"nothing has run before an expired question": {
 			job:         newJob("Failed", "DeadlineExceeded", withExpiredQuestion),
 			wantAdvice:  "the task shows no work",
-			wantCommand: "kubectl delegation retry x --force",
+			wantCommand: "kubectl delegation retry x",
 		},
 		"an earlier task may have worked before a question expired": {
 			job:         newJob("Failed", "DeadlineExceeded", withExpiredQuestion, withEarlierTask),
-			wantAdvice:  "what ran before it",
+			wantAdvice:  "If the work wasn't done",
 			wantCommand: "kubectl delegation retry x --force",
 		},
 		"a task that didn't stop may still do the work": {
@@ -124,7 +88,14 @@ func TestAdviceForARetrySaysWhatMayHaveRun(t *testing.T) {
 		},
 		"a failure before any call needs no check": {
 			job:         newJob("Failed", "Failed", beforeWork),
-			wantAdvice:  "No tool was called",
+			wantAdvice:  "No tool that changes anything was called",
+			wantCommand: "kubectl delegation retry x",
+		},
+		"nor does a task that has only read": {
+			job: newJob("Failed", "Failed", beforeWork, func(d *v1alpha1.Delegation) {
+				d.Status.Tools = []v1alpha1.ToolStatus{{Name: "get_pod", Succeeded: 1}}
+			}),
+			wantAdvice:  "has only read",
 			wantCommand: "kubectl delegation retry x",
 		},
 		"a tool of an earlier task may run again": {
