@@ -62,8 +62,8 @@ func (r Response) failedApproval() *toolCall {
 	firstRoundOfTurn := map[int]int{}
 	lastSuccess := map[string]int{}
 	for _, call := range calls {
-		if _, isKnown := firstRoundOfTurn[call.Turn]; !isKnown {
-			firstRoundOfTurn[call.Turn] = call.Round
+		if first, isKnown := firstRoundOfTurn[call.Turn]; !isKnown || call.LastRound < first {
+			firstRoundOfTurn[call.Turn] = call.LastRound
 		}
 		if call.hasSucceeded() {
 			lastSuccess[call.Name] = call.Round
@@ -75,8 +75,8 @@ func (r Response) failedApproval() *toolCall {
 			continue
 		}
 
-		// A framework may report a call only after its approval. It is then in the first round that follows a yes.
-		followsYes := call.Round == firstRoundOfTurn[call.Turn] && r.beginsWithConsent(call.Turn)
+		// A framework may report a call only after its approval. It is then among the first to return after a yes.
+		followsYes := call.LastRound == firstRoundOfTurn[call.Turn] && r.beginsWithConsent(call.Turn)
 		if call.AskedForApproval || (followsYes && !call.ReadOnly) {
 			return &call
 		}

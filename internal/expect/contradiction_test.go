@@ -110,6 +110,15 @@ func TestFindContradiction(t *testing.T) {
 			task: history(jobMessage, userReplies("approve"), call("1", "pay", failure), call("2", "mail", success)),
 			want: "the approved call of pay has failed or was declined",
 		},
+		"so is one inside a sub-agent": {
+			task: history(jobMessage, startsCall("0", "clerk"), call("1", "look", success), userReplies("approve"),
+				call("2", "pay", failure), call("3", "mail", success), reportsCall("0", "clerk", success)),
+			want: "the approved call of pay has failed or was declined",
+		},
+		"a failure after an approved call's success is none": {
+			task: history(jobMessage, startsCall("1", "pay"), userReplies("approve"), reportsCall("1", "pay", success),
+				call("2", "mail", failure), call("3", "text", success)),
+		},
 		"an approved call that succeeds at the second try is none": {
 			task: history(jobMessage, userReplies("approve"), call("1", "pay", failure), call("2", "pay", success)),
 		},

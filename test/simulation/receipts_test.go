@@ -72,6 +72,8 @@ var receiptScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonFailed)
 		w.deleteAndWait(books, "pay")
 		a.submit(books, pay, withMessageID("m-1"), withRetries(1))
+		w.mustAwait(books, "pay", v1alpha1.ReasonFailed) // the receipt's outcome wins over spec.retry
+		w.run("kubectl delegation retry -n books pay")
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		w.deleteAndWait(books, "pay")
 

@@ -25,6 +25,8 @@ type Call struct {
 	Turn, FirstTurn int
 	// Round counts the model's steps. Parallel calls share a round, since their order means nothing.
 	Round int
+	// LastRound is the current round at the call's latest report. It is later than Round for the call of a sub-agent.
+	LastRound int
 	// AskedForApproval is true if the framework has asked for the call's approval, and so reports a refusal itself.
 	AskedForApproval bool
 }

@@ -76,6 +76,7 @@ func mergeReports(reports []ToolReport) []Call {
 		i, isKnown := latest[next.CallKey]
 		if isKnown && calls[i].isContinuedBy(next) {
 			next.Round = calls[i].Round
+			next.LastRound = round
 			calls[i] = calls[i].advance(next)
 			followsResult = followsResult || report.Result != nil
 			continue
@@ -85,6 +86,7 @@ func mergeReports(reports []ToolReport) []Call {
 			round++
 		}
 		next.Round = round
+		next.LastRound = round
 		followsResult = report.Result != nil
 
 		latest[next.CallKey] = len(calls)

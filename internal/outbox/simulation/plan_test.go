@@ -150,6 +150,8 @@ func (s *sim) drawPlan() schedulePlan {
 		plan.failsLastCalls = true
 		plan.agent.showsHistory = true
 		plan.agent.directPercent = 0
+		plan.agent.faultPercent = min(plan.agent.faultPercent, 30)
+		plan.restores = plan.restores && s.seed%3 == 0
 	}
 
 	if s.chance(5) {
