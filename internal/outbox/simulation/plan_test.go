@@ -146,7 +146,7 @@ func (s *sim) drawPlan() schedulePlan {
 	plan.end = plan.faultPeriod + restTime
 	plan.restores = plan.agent.remembers
 
-	if s.seed%7 == 2 {
+	if s.seed%7 == 2 || s.seed%7 == 5 {
 		plan.failsLastCalls = true
 		plan.agent.showsHistory = true
 		plan.agent.directPercent = 0
