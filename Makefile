@@ -163,9 +163,12 @@ test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, whi
 RACE_PACKAGES ?= ./controllers/... ./cmd/manager/app ./internal/{a2a/agentclient,a2a/auth,agentpool/...,dedupproxy,flowcontrol/...,httpserver,web,telemetry} \
 	$(LIBRARY){,/dedup,/steps}
 
-.PHONY: test-race
-test-race: control-plane build ## Run the unit tests of concurrent code and an integration stress test with the race detector. Needs gcc.
+.PHONY: build-race
+build-race:
 	CGO_ENABLED=1 go build -race -o $(BIN)/race/ ./cmd/manager
+
+.PHONY: test-race
+test-race: control-plane build build-race ## Run the unit tests of concurrent code and an integration stress test with the race detector. Needs gcc.
 	CGO_ENABLED=1 go test -race -vet=off -count=1 -skip TestEndlessResponses $(TEST_FLAGS) $(RACE_PACKAGES)
 	go -C test/integration/manager test -vet=off -count=1 -run 'TestStorm$$' -storm-manager=$(abspath $(BIN))/race/manager
 
@@ -199,8 +202,11 @@ UPGRADE_FROM ?= $(if $(filter true,$(CI)),$(lastword $(FORMATS)),$(FORMATS))
 $(BIN)/formats/%/manager:
 	$(FEWER_COLLECTIONS) hack/build-format.sh $* $(@D)
 
+.PHONY: build-formats
+build-formats: $(UPGRADE_FROM:%=$(BIN)/formats/%/manager)
+
 .PHONY: test-upgrade
-test-upgrade: control-plane build $(HELM) $(SDK_VENV)/pyvenv.cfg $(UPGRADE_FROM:%=$(BIN)/formats/%/manager) ## Run jobs with the commits of UPGRADE_FROM, upgrade as the docs say, and check that nothing is lost.
+test-upgrade: control-plane build $(HELM) $(SDK_VENV)/pyvenv.cfg build-formats ## Run jobs with the commits of UPGRADE_FROM, upgrade as the docs say, and check that nothing is lost.
 	go -C test/integration/install test -vet=off -count=1 -timeout=30m -parallel=200 -run TestUpgrade -upgrade-from='$(UPGRADE_FROM)' $(TEST_FLAGS)
 	go -C test/interop test -exec $(abspath hack/without-network.sh) -vet=off -count=1 -timeout=20m -run TestUpgrade -upgrade-from='$(UPGRADE_FROM)' $(TEST_FLAGS)
 
