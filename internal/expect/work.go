@@ -36,8 +36,8 @@ func (r Response) EndsWithFailureByData() bool {
 	})
 }
 
-// endsWithFailureOf reports whether a call of a tool has failed in the last round. It is false for a read, whose success
-// stands whatever else the model has looked for.
+// endsWithFailureOf reports whether a call of a tool has failed in the last round. It is false for a read, whose
+// success stands whatever else the model has looked for.
 func (r Response) endsWithFailureOf(name string) bool {
 	isOther := func(call toolCall) bool { return call.Name != name || call.ReadOnly }
 	tools := countCalls(slices.DeleteFunc(lastRound(r.work()), isOther))

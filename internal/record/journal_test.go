@@ -85,7 +85,8 @@ func TestParseJournal(t *testing.T) {
 			want: minimal,
 		},
 		"a journal that was edited by hand is read": {
-			text: "{\n  \"body\": \"sha256:body\",\n  \"deadline\": \"2026-09-30T12:00:00Z\",\n  \"number\": 1,\n  \"judged\": true,\n  \"rules\": 5\n}\n",
+			text: "{\n  \"body\": \"sha256:body\",\n  \"deadline\": \"2026-09-30T12:00:00Z\",\n" +
+				"  \"number\": 1,\n  \"judged\": true,\n  \"rules\": 5\n}\n",
 			want: minimal,
 		},
 	}

@@ -14,7 +14,7 @@ import (
 // This file keeps a finished job's outcome where its status doesn't reach: in a receipt, and in a backup without
 // statuses. Such a job reads its task again, and the rules for the verdict may have changed since.
 
-// Outcome is the journal entry for a job whose task was judged. Unlike an [End], it lets the job read its results again.
+// Outcome is the journal entry for a job whose task was judged. Unlike an [End], it lets the job fetch its results.
 type Outcome struct {
 	// Task is the task, or empty if the agent has responded without one.
 	Task string `json:"task,omitempty"`

@@ -49,8 +49,8 @@ type Answer struct {
 type Object = map[string]any
 
 var (
-	// ErrRejectOnly refuses a reply that approves without naming a call, if another task
-	// may be in its job's context.
+	// ErrRejectOnly refuses a reply that approves without naming a call, if another task may be in its job's
+	// context.
 	ErrRejectOnly = errors.New("the question can only be rejected, because the agent would approve " +
 		"the newest call of its context, which may be another job's")
 	// ErrNoDecision refuses an answer to an approval request that neither approves nor rejects.

@@ -103,7 +103,8 @@ func HasPayload(reply v1alpha1.MessageTemplate) bool {
 }
 
 func hasAnswerInMetadata(message v1alpha1.MessageTemplate) bool {
-	return slices.ContainsFunc(Vocabulary.AnswerKeys, func(key string) bool { return forms.HasMember(message.Metadata, key) })
+	hasKey := func(key string) bool { return forms.HasMember(message.Metadata, key) }
+	return slices.ContainsFunc(Vocabulary.AnswerKeys, hasKey)
 }
 
 // ConfirmationSummary summarizes a reply as "approved", "rejected" or "rejected: REASON". data holds the reply's data

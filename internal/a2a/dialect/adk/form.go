@@ -132,7 +132,9 @@ func addConfirmation(r *forms.Request, fieldName string, args gjson.Result) resp
 		return respondWithDecision
 	}
 
-	r.Fields = append(r.Fields, forms.Field{Name: fieldName, Label: "The payload, which an approval needs", Type: "object"})
+	field := forms.Field{Name: fieldName, Label: "The payload, which an approval needs", Type: "object"}
+	r.Fields = append(r.Fields, field)
+
 	return func(decision forms.Decision, payload any) (forms.Object, error) {
 		// A tool may read nothing but the payload, so a rejection must not have one.
 		if decision == forms.Reject {
