@@ -68,8 +68,10 @@ func (dec jobDecision) applySuccessVerdict(draft *statusDraft, evidence *Evidenc
 		dec.applyDefaultVerdict(draft, evidence, result)
 	}
 
+	// If a task claims success without any call, its answer may be the work, or its agent may have stopped reporting.
 	isUnmet := draft.Verdict.Outcome == v1alpha1.VerdictExpectationNotMet
-	draft.Verdict.NoWork = isUnmet && evidence.HasWholeHistory && dec.provesNoWork(draft, evidence)
+	hasOnlyRead := evidence.OnlyReads && evidence.HasWholeHistory
+	draft.Verdict.NoWork = isUnmet && hasOnlyRead && dec.provesNoWork(draft, evidence)
 
 	dec.applyRecordedOutcome(draft)
 }

@@ -36,6 +36,14 @@ func TestACompletedTaskThatHasOnlyReadNeedsNoForce(t *testing.T) {
 			given:     func(w *world, _ *Evidence) { w.Agent.ReportsAllWork = false },
 			wantForce: true,
 		},
+		"unless it shows no call at all": {
+			given: func(_ *world, evidence *Evidence) {
+				evidence.Tools = nil
+				evidence.HasCalls = false
+				evidence.OnlyReads = false
+			},
+			wantForce: true,
+		},
 		"unless a part of the history is missing": {
 			given:     func(_ *world, evidence *Evidence) { evidence.HasWholeHistory = false },
 			wantForce: true,

@@ -135,7 +135,7 @@ func looksUnsent(d *v1alpha1.Delegation) bool {
 // completed or still may.
 func (h *history) checkAdviceAdmitsRepetition(v *version, t *task) {
 	isUnsuccessful := !t.isOpenAt(v.at) && t.stepAt(v.at).state != completed
-	hasNoWork := v.delegation.Status.Verdict.NoWork && !t.hasCalledToolIn(completed)
+	hasNoWork := v.delegation.Status.Verdict.NoWork && t.failsToRead
 	if isUnsuccessful || hasNoWork || !isFollowing(v.delegation, t) {
 		return
 	}

@@ -56,7 +56,7 @@ var migrationScenarios = map[string]func(*world){
 
 		w.crashAnd(func(w *world) {
 			const earlier = `{"status": {"verdict": null, "retryNeedsForce": null,
-				"delivery": {"lastError": {"code": "ExpectationNotMet"}, "internal": {"format": null, "waitsFor": "Force"}}}}`
+				"delivery": {"lastError": {"code": "ExpectationNotMet"}, "internal": {"format": null}}}}`
 			mustGet(w.api.do(w.newTerminal(restoreCommand).by, http.MethodPatch, objectKey{delegations, books, "pay"}, true, []byte(earlier)))
 		})
 		time.Sleep(time.Minute)

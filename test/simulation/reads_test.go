@@ -57,12 +57,12 @@ var readScenarios = map[string]func(*world){
 	},
 }
 
-// repeatsNoWork reports whether the completed task of a job has called no tool but a read, so that a user may retry it. If
-// that read has failed and nobody was asked, spec.retry may do so for a job that may run twice.
+// repeatsNoWork reports whether the completed task of a job has only failed to read, so that a user may retry it. If
+// nobody was asked, spec.retry may do so for a job that may run twice.
 func (h *history) repeatsNoWork(d *v1alpha1.Delegation) bool {
 	t := h.findTask(d.Status.TaskID)
-	if t == nil || t.hasCalledToolIn(completed) || t.isRejected() {
+	if t == nil || !t.failsToRead || t.isRejected() {
 		return false
 	}
-	return d.Status.Phase.Finished() || (mayRunTwice(d) && t.failsToRead && len(t.replies) == 0)
+	return d.Status.Phase.Finished() || (mayRunTwice(d) && len(t.replies) == 0)
 }

@@ -88,7 +88,7 @@ func TestAdviceForARetrySaysWhatMayHaveRun(t *testing.T) {
 		},
 		"a failure before any call needs no check": {
 			job:         newJob("Failed", "Failed", beforeWork),
-			wantAdvice:  "No tool that changes anything was called",
+			wantAdvice:  "No tool was called",
 			wantCommand: "kubectl delegation retry x",
 		},
 		"nor does a task that has only read": {

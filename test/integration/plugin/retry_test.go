@@ -272,14 +272,12 @@ func TestNothingSaysThatWorkMayBeDoneAfterAQuestionExpiredWithoutACall(t *testin
 	s := cluster.Space(t)
 	createWithStatus(t, s, s.Delegation("x").Build(), expiredQuestion())
 
-	refused := expectOutput(t, s, "retry x", exitError, "retry x --force")
-	expectOutput(t, s, "retry --failed", exitError, "x DeadlineExceeded yes none")
 	ui := startWebUI(t, s)
 	ui.expect("conversation/x", "Retry this job")
 	ui.expectNot("conversation/x", "may have done")
-	forced := expectOutput(t, s, "retry x --force", exitSuccess, "x retrying")
+	retried := expectOutput(t, s, "retry x", exitSuccess, "x retrying")
 
-	assert.Omits(t, "output", refused.Output+forced.Output, "may have", "--done")
+	assert.Omits(t, "output", retried.Output, "may have", "--done")
 }
 
 func retryTwice(d *v1alpha1.Delegation) *v1alpha1.Delegation {
