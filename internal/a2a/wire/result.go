@@ -103,7 +103,7 @@ func (r *Result) IsPartial() bool {
 	return r.Code == CodeHistoryMissing || r.Code == CodeListingIncomplete
 }
 
-// IsEmpty reports whether the task or the direct message contains nothing but white space and metadata.
+// IsEmpty reports whether the task or the direct message contains nothing but white space, thoughts and metadata.
 func (r *Result) IsEmpty() bool {
 	task := r.Task
 	if task == nil {
@@ -125,7 +125,8 @@ func (r *Result) IsEmpty() bool {
 
 func hasContent(parts []ArtifactPart) bool {
 	return slices.ContainsFunc(parts, func(part ArtifactPart) bool {
-		return part.URL != "" || len(bytes.TrimSpace(part.Content)) > 0
+		isBlank := part.URL == "" && len(bytes.TrimSpace(part.Content)) == 0
+		return !isBlank && part.Kind != PartThought
 	})
 }
 
