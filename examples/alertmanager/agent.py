@@ -31,8 +31,10 @@ async def get_pod(namespace: str, name: str) -> dict[str, Any]:
 @read_only
 async def read_log(namespace: str, name: str) -> dict[str, Any]:
     """Returns the end of a pod's log."""
-    # In an object, a log that begins with "Error:" is data too.
-    return await kubectl("logs", "--tail=200", f"--namespace={namespace}", "--", f"pod/{name}")
+    result = await kubectl("logs", "--tail=200", f"--namespace={namespace}", "--", f"pod/{name}")
+
+    # A broken pod often has no log, which is a finding. In an object, so is a log that begins with "Error:".
+    return {"unavailable": result["error"]} if "error" in result else result
 
 
 agent = Agent(name="investigator", model=OpenAIChat(model="gpt-4o-mini"), tools=[get_pod, read_log])

@@ -80,7 +80,7 @@ func TestAFailedCallVoidsWeakEvidence(t *testing.T) {
 		"a failure in the last round voids the tool's name": {
 			expect:    `{"tools":[{"name":"pay"}]}`,
 			task:      oneOfTwoPayments,
-			wantCause: "one of the last calls of pay has failed",
+			wantCause: "not all of the last calls of pay have succeeded",
 		},
 		"it doesn't void a pattern": {
 			expect: `{"tools":[{"name":"pay","response":{"state":"paid"}}]}`,

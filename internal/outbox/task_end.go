@@ -186,18 +186,18 @@ func (dec jobDecision) explainCompletion(draft *statusDraft, result *CallResult)
 	return report
 }
 
-// describeFailedTool names a failure that the model has worked around, if no expected tool vouches for that. It prefers
-// the last tool that has never succeeded, since look-ups come before the work.
+// describeFailedTool names a failure that the model has worked around. It prefers the last tool that has never
+// succeeded, since look-ups come before the work. An expected tool vouches for any other.
 func (dec jobDecision) describeFailedTool(draft *statusDraft) string {
+	for _, tool := range slices.Backward(draft.Tools) {
+		if tool.Failed > 0 && tool.Succeeded == 0 && dec.timesExpected(tool.Name) == 0 {
+			return tool.Name + " never succeeded"
+		}
+	}
+
 	failed := slices.IndexFunc(draft.Tools, func(tool v1alpha1.ToolStatus) bool { return tool.Failed > 0 })
 	if dec.expectsTools() || failed < 0 {
 		return ""
-	}
-
-	for _, tool := range slices.Backward(draft.Tools) {
-		if tool.Failed > 0 && tool.Succeeded == 0 {
-			return tool.Name + " never succeeded"
-		}
 	}
 
 	tool := draft.Tools[failed]

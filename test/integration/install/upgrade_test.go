@@ -30,10 +30,8 @@ func TestUpgrade(t *testing.T) {
 	}
 
 	for commit := range strings.FieldsSeq(*upgradeFrom) {
-		t.Run(commit, func(t *testing.T) {
-			t.Parallel()
-			testUpgrade(t, commit)
-		})
+		// The stories of one format run in parallel. With those of further formats, calls would time out on two cores.
+		t.Run(commit, func(t *testing.T) { testUpgrade(t, commit) })
 	}
 }
 
