@@ -150,7 +150,7 @@ func (dec jobDecision) describeRetryObstacle(draft *statusDraft, reason v1alpha1
 		return "after a rejection"
 	case dec.mayHaveFinishedEarlier(draft):
 		return "to a task from before a restore or a rebuild"
-	case draft.reportsSuccess() && draft.evidence.FailsBeforeWork && !dec.spec.SafeToRepeat:
+	case draft.State == v1alpha1.TaskStateCompleted && draft.evidence.FailsBeforeWork && !dec.spec.SafeToRepeat:
 		return "to a completed task, unless the job is safeToRepeat"
 	case !isLost && draft.State != v1alpha1.TaskStateFailed:
 		return "unless the agent reports the task as failed, or a safeToRepeat job's call fails before any work or question"
