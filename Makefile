@@ -88,8 +88,9 @@ lint: $(GOLANGCI_LINT) $(TOOLS)/ruff ## Run the linters.
 SDK_VENV := $(BIN)/venvs/sdk/python
 
 .PHONY: typecheck
-typecheck: $(SDK_VENV)/pyvenv.cfg ## Check the types of the Python package.
+typecheck: $(SDK_VENV)/pyvenv.cfg ## Check the types of the Python package, and of the Alertmanager example's agent.
 	cd sdk/python && $(abspath $(SDK_VENV))/bin/mypy --cache-dir=$(abspath $(BIN))/mypy-cache
+	cd sdk/python && $(abspath $(SDK_VENV))/bin/mypy --cache-dir=$(abspath $(BIN))/mypy-cache ../../examples/alertmanager/agent.py
 
 .PHONY: verify
 verify: generate manifests docs-api ## Check that generated files, go.mod and formatting are up to date.
