@@ -157,8 +157,9 @@ var ignoreFinished = predicate.Funcs{
 func canSkipReconcile(d *v1alpha1.Delegation) bool {
 	upToDate := d.Status.ObservedGeneration == d.Generation && d.DeletionTimestamp == nil
 	needsUpgrade := record.NeedsMigration(d) || record.LacksOutcome(d)
+	hasPendingWork := hasTTL(d) || needsUpgrade
 
-	return upToDate && record.IsDone(d) && !hasTTL(d) && !needsUpgrade
+	return upToDate && record.IsDone(d) && !hasPendingWork
 }
 
 func hasTTL(d *v1alpha1.Delegation) bool {

@@ -126,7 +126,8 @@ func (dec jobDecision) mayHaveFinishedEarlier(draft *statusDraft) bool {
 func (dec jobDecision) hasRetryableCall(draft *statusDraft) bool {
 	isUnmet := draft.State == v1alpha1.TaskStateCompleted && draft.Verdict.Outcome == v1alpha1.VerdictExpectationNotMet
 	isFinal := draft.endedLocally || dec.record.End != nil || len(draft.Questions) > 0
-	if !isUnmet || isFinal || !dec.mayRepeatWork() || dec.record.HasMissedTaskStart() {
+	mayRepeat := dec.mayRepeatWork() && !dec.record.HasMissedTaskStart()
+	if !isUnmet || isFinal || !mayRepeat {
 		return false
 	}
 

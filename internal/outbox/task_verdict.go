@@ -79,8 +79,9 @@ func (dec jobDecision) judgeFailure(draft *statusDraft, evidence *Evidence) v1al
 func (dec jobDecision) provesNoWork(draft *statusDraft, evidence *Evidence) bool {
 	showsAllWork := dec.Agent.ReportsAllWork && evidence.ShowsAllCalls
 	hasCalls := evidence.HasCalls || len(draft.Tools) > 0
+	showsNoWork := !hasCalls || evidence.OnlyReads
 
-	return showsAllWork && (!hasCalls || evidence.OnlyReads) && !dec.inheritsWork(draft)
+	return showsAllWork && showsNoWork && !dec.inheritsWork(draft)
 }
 
 // inheritsWork reports whether a job has already found that the task may have done its work before it failed.

@@ -65,7 +65,8 @@ func LacksOutcome(d *v1alpha1.Delegation) bool {
 	}
 
 	r := Read(d)
-	if r.EarlierFormat == 0 || r.JournalInferred || d.DeletionTimestamp != nil || r.outcomeInStatus() == nil {
+	hasEarlierJournal := r.EarlierFormat != 0 && !r.JournalInferred
+	if !hasEarlierJournal || d.DeletionTimestamp != nil || r.outcomeInStatus() == nil {
 		return false
 	}
 
@@ -88,7 +89,8 @@ func (r *Record) JournalWithOutcome() Journal {
 func (r *Record) outcomeInStatus() *Outcome {
 	status := CurrentStatus(r.Delegation)
 	isAccepted := status.Delivery.State == v1alpha1.DeliveryAccepted
-	if r.IsReply() || !status.Phase.Finished() || !isAccepted || isDone(status.Delivery.Resolution) {
+	isFinishedJob := !r.IsReply() && status.Phase.Finished()
+	if !isFinishedJob || !isAccepted || isDone(status.Delivery.Resolution) {
 		return nil
 	}
 
