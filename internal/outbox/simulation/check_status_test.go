@@ -285,7 +285,7 @@ func (s *sim) checkSucceeded(d *v1alpha1.Delegation) {
 
 	want := metav1.ConditionUnknown
 	switch {
-	case d.Status.Phase == v1alpha1.PhaseCompleted:
+	case d.Status.Phase == v1alpha1.PhaseCompleted && d.Status.Reason() != v1alpha1.ReasonResultMissing:
 		want = metav1.ConditionTrue
 	case d.Status.Phase.Finished():
 		want = metav1.ConditionFalse
