@@ -208,7 +208,7 @@ var removedRules = []struct {
 			Statement: "draft.evidence.FailsBeforeWork = true",
 		},
 		firstSeed:  2,
-		wantBroken: promiseRetries,
+		wantBroken: promiseNoRerun,
 	},
 	{
 		removal: defects.Defect{
