@@ -58,11 +58,16 @@ var readScenarios = map[string]func(*world){
 }
 
 // repeatsNoWork reports whether the completed task of a job has only failed to read, so that a user may retry it. If
-// nobody was asked, spec.retry may do so for a job that may run twice.
+// nobody was asked, spec.retry may do so for a job that may run twice, and also if its payment was declined.
 func (h *history) repeatsNoWork(d *v1alpha1.Delegation) bool {
 	t := h.findTask(d.Status.TaskID)
-	if t == nil || !t.failsToRead || t.isRejected() {
+	if t == nil || t.isRejected() {
 		return false
 	}
-	return d.Status.Phase.Finished() || (mayRunTwice(d) && len(t.replies) == 0)
+	if d.Status.Phase.Finished() {
+		return t.failsToRead
+	}
+
+	hasFailedCall := t.failsToRead || (t.pretends && t.hasToolError())
+	return hasFailedCall && mayRunTwice(d) && len(t.replies) == 0
 }

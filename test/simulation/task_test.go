@@ -210,7 +210,8 @@ func (t *task) historyIn(state v1alpha1.TaskState) []json.RawMessage {
 		return t.history
 	}
 
-	history := slices.Concat(t.history, []json.RawMessage{t.inventedToolResult(), t.toolCall()})
+	// The invented tool precedes any question, because the first call that returns after an approval is the approved one.
+	history := slices.Concat(t.history[:1], []json.RawMessage{t.inventedToolResult()}, t.history[1:], []json.RawMessage{t.toolCall()})
 	if t.isRejectedByFramework() {
 		history = append(history, t.confirmationRequest())
 	}
