@@ -6,7 +6,6 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,11 +27,6 @@ func (p *plugin) listOutlines(
 	}
 	if err != nil {
 		return nil, err
-	}
-
-	isRefines := func(column metav1.TableColumnDefinition) bool { return column.Name == "Refines" }
-	if !slices.ContainsFunc(table.ColumnDefinitions, isRefines) { // the CRD is from an earlier release
-		return p.listRelated(ctx, notOlderThan)
 	}
 
 	return parseOutlines(table, p.namespace)

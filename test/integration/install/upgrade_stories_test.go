@@ -249,7 +249,9 @@ func pushes(p *player) {
 	must(p.t, err)
 	must(p.t, response.Body.Close())
 
-	if response.StatusCode >= http.StatusBadRequest {
+	// Formats 1 and 2 had another token. A poll then shows the task's end.
+	hasOldToken := response.StatusCode == http.StatusUnauthorized && p.op.installed.predatesFormat3()
+	if response.StatusCode >= http.StatusBadRequest && !hasOldToken {
 		p.t.Errorf("the manager refuses the push: %s", response.Status)
 	}
 }

@@ -25,6 +25,10 @@ type version struct {
 	programs string
 }
 
+func (v version) predatesFormat3() bool {
+	return slices.Contains([]string{"2488dbea", "0c9309b0"}, filepath.Base(v.programs))
+}
+
 // operator is an installation that TestUpgrade upgrades.
 type operator struct {
 	*controlPlane
@@ -33,6 +37,9 @@ type operator struct {
 	// hasOnUnknown is true while the CRDs have that field.
 	hasOnUnknown bool
 
+	// installed is the version that the operator was first installed with.
+	installed version
+
 	running     version
 	manager     *harness.Process
 	managerArgs []string
@@ -40,7 +47,7 @@ type operator struct {
 }
 
 func installOperator(t *testing.T, v version) *operator {
-	op := &operator{controlPlane: startControlPlane(t), running: v}
+	op := &operator{controlPlane: startControlPlane(t), installed: v, running: v}
 	op.system = op.Space(t)
 
 	chart := filepath.Join(v.programs, "chart")
