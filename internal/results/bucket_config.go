@@ -114,8 +114,7 @@ func (c BucketConfig) Open() (*Bucket, error) {
 // loadCredentials returns the credentials and the CA bundle, which is nil if there is none.
 func (c BucketConfig) loadCredentials() (*credentials.Credentials, []byte, error) {
 	if c.CredentialsDir == "" {
-		providers := []credentials.Provider{&credentials.EnvAWS{}, &credentials.IAM{}}
-		return credentials.NewChainCredentials(providers), nil, nil
+		return podCredentials(), nil, nil
 	}
 
 	provider := keyFiles(c.CredentialsDir)
@@ -130,6 +129,15 @@ func (c BucketConfig) loadCredentials() (*credentials.Credentials, []byte, error
 		return nil, nil, err
 	}
 	return credentials.New(provider), caBundle, nil
+}
+
+// podCredentials returns the keys in the environment, or else the pod's cloud identity. It uses no chain of providers,
+// because minio-go's drops their errors, and goes on anonymously.
+func podCredentials() *credentials.Credentials {
+	if keys, _ := new(credentials.EnvAWS).Retrieve(); keys.AccessKeyID != "" {
+		return credentials.NewEnvAWS()
+	}
+	return credentials.NewIAM("")
 }
 
 // newBucket creates the S3 client. setting is the flag or variable that specifies the endpoint. Errors mention it

@@ -5,8 +5,11 @@ package results
 
 import (
 	"flag"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -60,6 +63,28 @@ func TestUnknownAddressingStyleIsAnError(t *testing.T) {
 }
 
 // checkObjectURL checks the host and path of the object reports/may. Presigning shows them without a request.
+func TestBucketIsNotUsedAnonymouslyIfThePodsIdentityFails(t *testing.T) {
+	identity := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(identity.Close)
+	s3 := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the bucket got a request with the Authorization %q; want no request", r.Header.Get("Authorization"))
+	}))
+	t.Cleanup(s3.Close)
+	for _, name := range []string{
+		"ACCESS_KEY_ID", "ACCESS_KEY", "WEB_IDENTITY_TOKEN_FILE", "CONTAINER_CREDENTIALS_RELATIVE_URI",
+	} {
+		t.Setenv("AWS_"+name, "")
+	}
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", identity.URL)
+	bucket := openBucket(t, "--bucket-name=results", "--bucket-region=any", "--bucket-endpoint="+s3.URL)
+
+	err := bucket.putObject(t.Context(), "key", []byte("a"), 1)
+
+	if err == nil || !strings.Contains(err.Error(), "404") {
+		t.Errorf("the upload has the error %v; want that of the identity's server", err)
+	}
+}
+
 func checkObjectURL(t *testing.T, bucket *Bucket, want string) {
 	t.Helper()
 

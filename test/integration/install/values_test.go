@@ -294,3 +294,15 @@ func TestSelectableFieldsAreOmittedBeforeKubernetes131(t *testing.T) {
 	assert.Omits(t, "the output", render(t, "--kube-version", "1.30.3"), "selectableFields")
 	assert.Contains(t, "the output", render(t, "--kube-version", "1.31.0-gke.1"), "selectableFields")
 }
+
+func TestManagerReachesEKSPodIdentityOnlyForABucketWithoutASecret(t *testing.T) {
+	for values, want := range map[string]bool{
+		"bucket.name=":        false,
+		"bucket.name=results": true,
+		"bucket.name=results,bucket.credentialsSecret=keys": false,
+	} {
+		manifest := render(t, "--show-only=templates/networkpolicy.yaml", "--set=networkPolicy.enabled=true,"+values)
+
+		assert.Same(t, "a rule with "+values, strings.Contains(manifest, "169.254.170.23/32"), want)
+	}
+}
