@@ -82,7 +82,8 @@ func setObservedLimitations(status, old *v1alpha1.RemoteAgentStatus, health agen
 	setLimitation(status, old, health.SpeaksProtocol, v1alpha1.Limitation{
 		Reason: v1alpha1.LimitationProtocolMismatch,
 		Message: "the agent doesn't know the call that polls a task in A2A " + status.Endpoint.ProtocolVersion +
-			", so jobs will probably fail. Correct the version and the URL in its card, or set them in spec.interfaces",
+			", so jobs will probably fail. Correct the version and the URL in its card, or set them in spec.interfaces. " +
+			"If both are right, have its gateway forward the A2A-Version header",
 	})
 
 	setLimitation(status, old, health.PassesPings, v1alpha1.Limitation{

@@ -20,7 +20,7 @@ func failureDetail(req *request, resp response, body parsedBody, outcome wire.Ou
 		return redactError(egress.ExplainHeaderLimit(resp.err), resp.secrets)
 	}
 
-	detail := resp.label + errorClause(body) + causeClause(req, resp, body) + adviceClause(req, resp, outcome)
+	detail := resp.label + errorClause(body) + causeClause(req, resp, body) + adviceClause(req, resp, body, outcome)
 	return textutil.CleanLine(detail)
 }
 
@@ -57,7 +57,7 @@ func causeClause(req *request, resp response, body parsedBody) string {
 }
 
 // adviceClause names the RemoteAgent field to change, if the credentials or the endpoint may be wrong.
-func adviceClause(req *request, resp response, outcome wire.Outcome) string {
+func adviceClause(req *request, resp response, body parsedBody, outcome wire.Outcome) string {
 	if isLoginRedirectStatus(resp.status) {
 		return "; check the credentials in spec.authentication"
 	}
@@ -70,6 +70,9 @@ func adviceClause(req *request, resp response, outcome wire.Outcome) string {
 	}
 
 	switch {
+	case body.err != nil && body.err.code == wire.CodeVersionNotSupported:
+		// Only A2A 1.0 has that error, and an agent takes a request without the header for 0.3.
+		return "; check that the agent's gateway forwards the A2A-Version header"
 	case req.legacy:
 		return `; set spec.interfaces[].protocolVersion to "` + wire.CurrentVersion + `"`
 	case req.id != "":

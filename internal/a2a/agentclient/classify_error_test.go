@@ -77,7 +77,9 @@ func TestJSONRPCErrorIsIdentifiedByItsCode(t *testing.T) {
 				result := send(t, client)
 
 				checkOutcome(t, result, tc.wantOutcome, tc.wantCode)
-				if tc.wantOutcome == wire.WrongEndpoint {
+				if tc.wantCode == wire.CodeVersionNotSupported {
+					assert.Contains(t, "detail", result.Detail, "forwards the A2A-Version header")
+				} else if tc.wantOutcome == wire.WrongEndpoint {
 					assert.Contains(t, "detail", result.Detail, "set spec.interfaces[].protocolVersion to")
 				}
 			})
