@@ -6,6 +6,7 @@ package forms
 import (
 	"encoding/json"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -27,11 +28,16 @@ var (
 	// errImplicitValue doesn't quote the reply, because a user would copy a quoted "no", which may count as a yes.
 	errImplicitValue = errors.New("the question has no type, so the agent may take any words as a yes; " +
 		`reply with reject to refuse, or write a value as JSON, such as true or "TEXT" with its quotes`)
+	errBareNo = errors.New("the question has no type, so the agent may take that word as a yes; " +
+		"to refuse, reject the question")
 	errBlindApproval = errors.New("the question is empty, so there is nothing to approve; " +
 		"reply with the value or data that the agent expects")
 	errBlindValue = errors.New("the question is empty, so only a string can be sent as its value; " +
 		"reply with reject to refuse, or with the data that the agent expects")
 )
+
+// bareNo matches a no that isn't JSON. A user who writes it means to refuse.
+var bareNo = regexp.MustCompile(`(?i)^\s*(no|n)[.!]*\s*$`)
 
 // Untyped reports whether the agent's code may take any answer as a yes. A rejection then cancels the task instead of
 // being sent, and any other value has to be explicit.
@@ -94,6 +100,9 @@ func (r *Request) resolveUntypedValues(answer *Answer) error {
 	}
 
 	for _, value := range values {
+		if answer.Explicit && bareNo.MatchString(*value) {
+			return errBareNo
+		}
 		if answer.Explicit {
 			*value = toJSON(*value)
 		}

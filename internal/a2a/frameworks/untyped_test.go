@@ -133,12 +133,12 @@ func TestAnExplicitValueForAnUntypedQuestionIsSent(t *testing.T) {
 		want          string
 		wantRejection bool
 	}{
-		"approve stays a word":         {inManifest: "approve", explicit: "approve", want: `"approve"`},
-		"a text is a string":           {inManifest: `"Lisbon"`, explicit: "Lisbon", want: `"Lisbon"`},
-		"JSON keeps its type":          {inManifest: "42", explicit: "42", want: "42"},
-		"a plain no is no rejection":   {inManifest: `"no"`, explicit: "no", want: `"no"`},
-		"false is a rejection":         {inManifest: "false", explicit: "False", want: "false", wantRejection: true},
-		"the string reject is one too": {inManifest: `"reject"`, explicit: "reject", want: `"reject"`, wantRejection: true},
+		"approve stays a word":          {inManifest: "approve", explicit: "approve", want: `"approve"`},
+		"a text is a string":            {inManifest: `"Lisbon"`, explicit: "Lisbon", want: `"Lisbon"`},
+		"JSON keeps its type":           {inManifest: "42", explicit: "42", want: "42"},
+		"the string no is no rejection": {inManifest: `"no"`, explicit: `"no"`, want: `"no"`},
+		"false is a rejection":          {inManifest: "false", explicit: "False", want: "false", wantRejection: true},
+		"the string reject is one too":  {inManifest: `"reject"`, explicit: "reject", want: `"reject"`, wantRejection: true},
 	}
 
 	for name, tc := range tests {
@@ -156,6 +156,18 @@ func TestAnExplicitValueForAnUntypedQuestionIsSent(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestABareNoIsRefusedAsTheValueOfAnUntypedQuestion(t *testing.T) {
+	forEachUntypedForm(t, func(t *testing.T, form untypedForm) {
+		for _, word := range []string{"no", "No!", " n"} {
+			_, err := form.request.Encode(forms.Answer{Text: word, Explicit: true})
+
+			if err == nil || !strings.Contains(err.Error(), "reject the question") {
+				t.Errorf("the value %q has the error %v; want one that offers a rejection", word, err)
+			}
+		}
+	})
 }
 
 func TestAnEmptyQuestionIsUntyped(t *testing.T) {
