@@ -15,17 +15,15 @@ var (
 	manifestEnd = regexp.MustCompile(`(?m)^ *(?:---|EOF)$`)
 	jobKind     = regexp.MustCompile(`\bkind"?: "?Delegation\b`)
 	messageID   = regexp.MustCompile(`(?m)^[^#\n]*\bmessageId"?: [^\s#]`)
-	hook        = regexp.MustCompile(`(?:helm\.sh|argocd\.argoproj\.io)/hook"?:`)
 	fixedExpiry = regexp.MustCompile(`(?:notAfter"?:|--not-after|--at)[ ="']+\d{4}-\d\d-\d\d`)
 )
 
-// A job without a messageId runs again when it is recreated, which only a hook should do.
+// A job without a messageId runs again when it is recreated.
 // A schedule's template has no kind, so it doesn't count as a job.
 func TestSampleJobsHaveAMessageID(t *testing.T) {
 	for name, samples := range readSamples(t) {
 		for _, sample := range samples {
-			needsID := jobKind.MatchString(sample) && !hook.MatchString(sample)
-			if needsID && !messageID.MatchString(sample) {
+			if jobKind.MatchString(sample) && !messageID.MatchString(sample) {
 				t.Errorf("%s has a job without a messageId:\n%s", name, sample)
 			}
 		}

@@ -1,5 +1,5 @@
-# Syncs a directory with a team's RemoteAgents and Delegations. Give the Delegations no sync waves, and add no PostSync
-# hooks: Argo CD would wait for the jobs, and apply no further commit meanwhile. Each job needs a messageId and a notAfter.
+# Syncs a directory with a team's RemoteAgents and Delegations. Give the Delegations no sync waves, and keep them apart from
+# PostSync hooks: Argo CD would wait for the jobs, and apply no further commit meanwhile. Each job needs a messageId and a notAfter.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:

@@ -44,6 +44,7 @@ func TestArgoCD(t *testing.T) {
 			"a rename with Orphan first keeps the tasks":        renameWithOrphanFirst,
 			"a TTL is refused for jobs and allowed for results": refuseTimeToLive,
 			"a job without notAfter is refused":                 refuseJobWithoutNotAfter,
+			"a sync that is retried runs its hook once":         retrySyncWithHook,
 			"everyday changes repeat no work":                   workForADay,
 			"an unmet expectation is degraded until overruled":  overruleAnExpectation,
 			"each action takes effect":                          runActions,

@@ -32,7 +32,7 @@ func TestAPIServerAcceptsDocumentedManifests(t *testing.T) {
 			for _, o := range objects {
 				o.SetNamespace(s.Namespace)
 				configuration := client.ApplyConfigurationFromUnstructured(o)
-				err := s.Client.Apply(t.Context(), configuration, client.FieldOwner("docs"), client.DryRunAll)
+				err := s.Client.Apply(t.Context(), configuration, client.FieldOwner("kubectl"), client.DryRunAll)
 				if err != nil {
 					t.Errorf("%s %s is refused: %v", o.GetKind(), o.GetName(), err)
 				}

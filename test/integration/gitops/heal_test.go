@@ -60,12 +60,12 @@ func TestApplyingAgainIsNoWrite(t *testing.T) {
 			git.apply(s)
 			git.apply(s)
 
-			out, err := s.TryKubectl("diff", "--server-side", "--field-manager=gitops", "-f", git.dir)
+			out, err := s.TryKubectl("diff", "--server-side", "-f", git.dir)
 			if err != nil {
 				t.Errorf("kubectl diff reports drift: %v\n%s", err, out)
 			}
 			requireUnchanged(t, s, d)
-			if got := specFields(t, d, "gitops"); !slices.Equal(got, tc.wantOperatorFields) {
+			if got := specFields(t, d, "kubectl"); !slices.Equal(got, tc.wantOperatorFields) {
 				t.Errorf("others than Git own %q of the spec; want %q", got, tc.wantOperatorFields)
 			}
 			agent.Require(d.Spec.MessageID, 1, 1)
@@ -106,7 +106,7 @@ func TestAChangedManifestIsRefused(t *testing.T) {
 		s := s.In(t)
 		git.commit(s.Reconciliation("d").MessageID("m-71").Text("and October").Build())
 
-		requireRefusal(t, s, "a new Delegation may repeat the work", "apply", "--server-side", "--field-manager=gitops", "-f", git.dir)
+		requireRefusal(t, s, "a new Delegation may repeat the work", "apply", "--server-side", "-f", git.dir)
 		requireUnchanged(t, s, sent)
 	})
 

@@ -79,8 +79,8 @@ func manifest(t *testing.T, o client.Object) map[string]any {
 	return map[string]any{"apiVersion": content.APIVersion, "kind": content.Kind, "metadata": metadata, "spec": content.Spec}
 }
 
-// apply applies the repository as a GitOps controller does, server-side, and returns what was printed.
+// apply applies the repository server-side, as a pipeline with kubectl does, and returns what was printed.
 func (r *repository) apply(s *harness.Space) string {
 	r.t.Helper()
-	return s.Kubectl("apply", "--server-side", "--field-manager=gitops", "-f", r.dir)
+	return s.Kubectl("apply", "--server-side", "-f", r.dir)
 }

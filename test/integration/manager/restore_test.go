@@ -297,7 +297,7 @@ func applyServerSide(t *testing.T, s *harness.Space, d *v1alpha1.Delegation) {
 	}
 	object.SetNamespace(s.Namespace)
 
-	if err := s.Client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(object), client.FieldOwner("gitops")); err != nil {
+	if err := s.Client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(object), client.FieldOwner("kubectl")); err != nil {
 		t.Fatal(err)
 	}
 }

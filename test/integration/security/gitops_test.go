@@ -6,15 +6,18 @@ package security
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"testing"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/retention"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
@@ -68,10 +71,23 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 			"refuses a job of Helm":                      refused(create(job, nil, helm), setID),
 			"names notAfter in the refusal":              refused(create(job, flux, nil), "spec.notAfter"),
 			"allows a job with both fields":              allowed(create(withID, flux, nil)),
-			"allows a hook of Argo CD":                   allowed(create(job, nil, argoHook)),
-			"allows a hook of a HelmRelease":             allowed(create(job, fluxHelm, helmHook)),
+			"refuses a job of kapp":                      refused(create(job, labels.Set{"kapp.k14s.io/app": "a"}, nil), setID),
 			"allows a reply of Flux":                     allowed(create(reply, flux, nil)),
 			"allows a schedule of Flux":                  allowed(create(daily, flux, nil)),
+		})
+	})
+
+	t.Run("a hook needs a messageId, unless it is safe to repeat", func(t *testing.T) {
+		const versionID = "set a spec.messageId that changes with each version"
+		repeatable := job.DeepCopy()
+		repeatable.Spec.SafeToRepeat = true
+
+		checkOutcomes(t, map[string]outcome{
+			"refuses a hook of Argo CD":            refused(create(job, nil, argoHook), versionID),
+			"refuses a hook of a HelmRelease":      refused(create(job, fluxHelm, helmHook), versionID),
+			"allows a hook with a messageId":       allowed(create(withID, nil, argoHook)),
+			"allows a hook that is safe to repeat": allowed(create(repeatable, nil, helmHook)),
+			"refuses any hook of helm test":        refused(create(withID, nil, labels.Set{"helm.sh/hook": "test"}), "helm test doesn't wait"),
 		})
 	})
 
@@ -126,13 +142,13 @@ func TestManifestsThatRepeatOrLoseWorkAreRefused(t *testing.T) {
 	})
 
 	t.Run("Helm may not delete a hook with hook-succeeded", func(t *testing.T) {
-		orphaned := s.Delegation("job").With(orphaning).Build()
+		orphaned := s.Delegation("job").MessageID("m").With(orphaning).Build()
 
 		checkOutcomes(t, map[string]outcome{
-			"refuses it with Helm":   refused(create(job, nil, deletedHook), keepHook),
-			"refuses it with Flux":   refused(create(job, fluxHelm, deletedHook), keepHook),
+			"refuses it with Helm":   refused(create(withID, nil, deletedHook), keepHook),
+			"refuses it with Flux":   refused(create(withID, fluxHelm, deletedHook), keepHook),
 			"refuses it with Orphan": refused(create(orphaned, nil, deletedHook), keepHook),
-			"allows it with Argo CD": allowed(create(job, nil, labels.Merge(argo, deletedHook))),
+			"allows it with Argo CD": allowed(create(withID, nil, labels.Merge(argo, deletedHook))),
 		})
 	})
 }
@@ -177,6 +193,10 @@ func TestAdmissionAndRetentionRecognizeTheSameTools(t *testing.T) {
 			annotations: labels.Set{"meta.helm.sh/release-name": "books"},
 			wantTool:    "Helm",
 		},
+		"kapp tracks by label": {
+			labels:   labels.Set{"kapp.k14s.io/app": "1"},
+			wantTool: "kapp",
+		},
 		"the managed-by label of helm template isn't a release": {
 			labels: labels.Set{"app.kubernetes.io/managed-by": "Helm"},
 		},
@@ -215,6 +235,52 @@ func TestAdmissionAndRetentionRecognizeTheSameTools(t *testing.T) {
 			if got := retention.RecreatedBy(job); got != tt.wantTool {
 				t.Errorf("retention recognizes the tool %q; want %q", got, tt.wantTool)
 			}
+		})
+	}
+}
+
+func TestServerSideApplyOfAProgramTracksAJob(t *testing.T) {
+	const refusal = "set spec.notAfter"
+
+	s := cluster.Space(t)
+	s.AwaitRefusal(client.WithFieldOwner(s.Client, "argocd-controller"), s.Delegation("job").MessageID("m").Build(), refusal)
+
+	tests := map[string]struct {
+		fieldManager string
+		annotations  labels.Set
+		wantTool     string
+	}{
+		"kubectl is a user":                {fieldManager: "kubectl"},
+		"any other program tracks the job": {fieldManager: "Terraform", wantTool: "Terraform"},
+		"Helm runs a hook":                 {fieldManager: "helm", annotations: labels.Set{"helm.sh/hook": "post-install"}},
+		"another program doesn't run a hook": {
+			fieldManager: "configsync.gke.io",
+			annotations:  labels.Set{"helm.sh/hook": "post-install"},
+			wantTool:     "configsync.gke.io",
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			apply := func(job *v1alpha1.Delegation) error {
+				job.Annotations = tt.annotations
+				manifest, err := json.Marshal(job)
+				if err != nil {
+					return err
+				}
+
+				patch := client.RawPatch(types.ApplyPatchType, manifest)
+				return s.Client.Patch(t.Context(), job, patch, client.FieldOwner(tt.fieldManager), client.DryRunAll)
+			}
+
+			admission := outcome{err: apply(s.Delegation("job").MessageID("m").Build())}
+			if tt.wantTool != "" {
+				admission.wantRefusal = refusal
+			}
+			admission.check(t)
+
+			job := s.Delegation("job").MessageID("m").With(dated).Build()
+			allowed(apply(job)).check(t)
+			assert.Same(t, "the tool that retention recognizes", retention.RecreatedBy(job), tt.wantTool)
 		})
 	}
 }
