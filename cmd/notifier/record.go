@@ -9,10 +9,12 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
 // maxRecorded limits the entries per recipient. It leaves room for the 20 questions that a status holds, their replies,
@@ -65,7 +67,7 @@ func (n *notifier) writeRecord(ctx context.Context, m *notification) error {
 // signedEntry returns the record entry for a notification, which consists of the event's key and a signature.
 func (n *notifier) signedEntry(m *notification) string {
 	mac := hmac.New(sha256.New, n.signingKey)
-	_, _ = fmt.Fprintf(mac, "%q %q %q", m.delegation.UID, m.recipient, m.key)
+	_, _ = fmt.Fprint(mac, joinQuoted(string(m.delegation.UID), m.recipient, m.key))
 	return fmt.Sprintf("%s.%.8x", m.key, mac.Sum(nil))
 }
 
@@ -75,5 +77,14 @@ func recordKey(d *v1alpha1.Delegation, recipient string) string {
 }
 
 func hashKey(parts ...string) string {
-	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
+	return fmt.Sprintf("%.6x", sha256.Sum256([]byte("["+joinQuoted(parts...)+"]")))
+}
+
+// joinQuoted returns the input of a stored digest.
+func joinQuoted(parts ...string) string {
+	var quoted []string
+	for _, part := range parts {
+		quoted = append(quoted, textutil.StableQuote(part))
+	}
+	return strings.Join(quoted, " ")
 }

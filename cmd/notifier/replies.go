@@ -122,10 +122,10 @@ func (r reply) withDetails(source types.UID, get getter) reply {
 
 // describe returns the notification text.
 func (r reply) describe(at time.Time) string {
-	text := attribution(r.author, "at", at) + fmt.Sprintf("\nreply %s: %q", r.name, r.content)
+	text := attribution(r.author, "at", at) + fmt.Sprintf("\nreply %s: %q", r.name, textutil.MaskCredentials(r.content))
 
 	if r.question != "" {
-		return text + fmt.Sprintf("\nquestion %d: %q", r.number, r.question)
+		return text + fmt.Sprintf("\nquestion %d: %q", r.number, textutil.MaskCredentials(r.question))
 	}
 	if r.number > 0 {
 		return text + fmt.Sprintf("\nquestion %d", r.number)

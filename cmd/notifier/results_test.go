@@ -208,3 +208,13 @@ notifier:
   subscriptions: [{recipients: [w], triggers: [%s]}]`, s.Namespace, webhook.url, triggers))
 	return webhook
 }
+
+func TestNotificationMasksTheCredentialsInAQuestion(t *testing.T) {
+	question := event{text: `Approve migrate {"password":"hunter2","database":"shop"}?`}
+
+	got := question.variables(&summary{}, "", nil)["text"]
+
+	if want := `Approve migrate {"password":***,"database":"shop"}?`; got != want {
+		t.Errorf("the text is %q, want %q", got, want)
+	}
+}

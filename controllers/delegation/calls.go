@@ -160,8 +160,13 @@ func (r *Reconciler) callIdempotent(
 	case wire.CancelTask:
 		return cancelTask(ctx, agent, rc.taskIdentity(), call.TaskID)
 	default: // wire.GetTask
+		poll := pollTask
+		if r.Agents.Polls.IsLarge(rc.delegation.UID) && caller.MayShortenPoll(rc.delegation, rc.related) {
+			poll = pollProgress
+		}
+
 		began := r.Clock.Now()
-		result := pollTask(ctx, agent, rc.taskIdentity(), call.TaskID)
+		result := poll(ctx, agent, rc.taskIdentity(), call.TaskID)
 		r.Agents.Polls.Polled(rc.delegation.UID, began, result)
 		return result
 	}

@@ -12,13 +12,22 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/outbox/caller"
 )
 
-// This file makes the further poll that an unreliable completion needs. See caller.NeedsConfirmation.
+// This file polls a task, and confirms a completion that is unreliable. See caller.NeedsConfirmation.
 
 // pollTask polls a task, and does so again if the first result needs a confirmation.
 func pollTask(ctx context.Context, agent *agentclient.Client, task outbox.TaskIdentity, id string) wire.Result {
 	result := agent.GetTask(ctx, id)
 	if caller.NeedsConfirmation(result) {
 		result = agent.GetTask(ctx, id)
+	}
+	return task.Check(result)
+}
+
+// pollProgress is like pollTask, but leaves out the history while the task runs.
+func pollProgress(ctx context.Context, agent *agentclient.Client, task outbox.TaskIdentity, id string) wire.Result {
+	result := agent.GetProgress(ctx, id)
+	if caller.NeedsConfirmation(result) || task.NeedsHistory(result.Task) {
+		return pollTask(ctx, agent, task, id)
 	}
 	return task.Check(result)
 }

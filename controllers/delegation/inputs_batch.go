@@ -153,7 +153,7 @@ func (in *inputReader) addMember(
 	case err != nil:
 		return explainResultError(ref, err)
 	default:
-		joined.Add(member.Name, content)
+		joined.Add(member.Name, content, entry.Redacted)
 	}
 
 	return nil

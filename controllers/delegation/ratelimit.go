@@ -50,13 +50,14 @@ func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority
 }
 
 // requireNoMessagePause returns a *queuedError if a message is likely to be refused with a 503, which would make it
-// Unknown. It lets a message pass that can be replayed, or that would miss its deadline.
+// Unknown. It lets a message pass that can be replayed, or that would miss its deadline. A reply passes too, because
+// its question may time out at the agent.
 func (r *Reconciler) requireNoMessagePause(rc *reconciliation, call outbox.Call) error {
-	if call.Operation != wire.SendMessage || rc.agent.Deduplicates {
+	if call.Operation != wire.SendMessage || rc.agent.Deduplicates || rc.delegation.Spec.Continues != nil {
 		return nil
 	}
 
-	pause := rc.rateLimit().RemainingMessagePause(rc.delegation.Spec.Continues != nil)
+	pause := rc.rateLimit().RemainingJobPause()
 	pauseEnd := r.Clock.Now().Add(pause)
 	missesDeadline := !call.Until.IsZero() && call.Until.Before(pauseEnd)
 	if pause == 0 || missesDeadline {

@@ -96,7 +96,7 @@ func (r *Reconciler) secretMemoryOf(rc *reconciliation) *secretMemory {
 // loadSecrets returns the values to redact from the responses about a Delegation. It skips a Secret that is gone or
 // unreadable, which must not stop a running job.
 func (r *Reconciler) loadSecrets(ctx context.Context, rc *reconciliation) ([]string, error) {
-	refs, err := r.listSecretRefs(ctx, rc)
+	refs, err := r.listSecretRefs(ctx, rc.delegation, rc.conversationKeys())
 	if err != nil {
 		return nil, err
 	}
@@ -128,13 +128,15 @@ func (r *Reconciler) loadSecrets(ctx context.Context, rc *reconciliation) ([]str
 	return slices.DeleteFunc(append(memory.list(), reread...), rc.isShownInQuestion), nil
 }
 
-// listSecretRefs returns the keys of Secrets that the agent may quote: those of the Delegation, of its job and the
-// job's replies, of the jobs that it refines, and of the other messages in its context, in that order.
-func (r *Reconciler) listSecretRefs(ctx context.Context, rc *reconciliation) ([]v1alpha1.KeyReference, error) {
-	refs := cache.SecretRefs(&rc.delegation.Spec)
+// listSecretRefs returns the keys of Secrets that the agent may quote: those of d, and then those of the Delegations
+// under the given keys of cache.BySecretUse.
+func (r *Reconciler) listSecretRefs(
+	ctx context.Context, d *v1alpha1.Delegation, keys []string,
+) ([]v1alpha1.KeyReference, error) {
+	refs := cache.SecretRefs(&d.Spec)
 
-	for _, key := range rc.conversationKeys() {
-		others, err := cache.ListDelegations(ctx, r.Client, rc.delegation.Namespace, cache.BySecretUse, key)
+	for _, key := range keys {
+		others, err := cache.ListDelegations(ctx, r.Client, d.Namespace, cache.BySecretUse, key)
 		if err != nil {
 			return nil, err
 		}
@@ -153,15 +155,21 @@ func (r *Reconciler) listSecretRefs(ctx context.Context, rc *reconciliation) ([]
 
 // conversationKeys returns the keys in cache.BySecretUse of the messages that the Delegation's task may know.
 func (rc *reconciliation) conversationKeys() []string {
-	job := rc.jobOrSelf()
-	name := ptr.Deref(rc.delegation.Spec.Continues, v1alpha1.QuestionReference{Name: job.Name}).Name
+	return jobKeys(rc.jobOrSelf(), rc.envelope().ContextID)
+}
+
+// jobKeys returns the keys in cache.BySecretUse of a job and its replies, of the jobs that it refines, and of the other
+// messages in its contexts, in that order. A reply may stand in for its job.
+func jobKeys(job *v1alpha1.Delegation, otherContexts ...string) []string {
+	name := ptr.Deref(job.Spec.Continues, v1alpha1.QuestionReference{Name: job.Name}).Name
 
 	keys := []string{cache.JobKey(name)}
 	for _, refined := range job.Spec.Refines {
 		keys = append(keys, cache.JobKey(refined.Name))
 	}
 
-	for _, id := range slices.Compact([]string{job.Spec.ContextID, job.Status.ContextID, rc.envelope().ContextID}) {
+	contexts := append([]string{job.Spec.ContextID, job.Status.ContextID}, otherContexts...)
+	for _, id := range slices.Compact(contexts) {
 		if id != "" {
 			keys = append(keys, cache.ContextKey(id))
 		}

@@ -54,8 +54,8 @@ type Agent struct {
 	canPush   bool
 	// declaredRate is spec.delivery.requestsPerMinute, or zero if that is unset.
 	declaredRate int
-	// hasPollInterval is true if spec.updates.pollInterval is set.
-	hasPollInterval bool
+	// allowsEagerPolls is the result of the function of that name.
+	allowsEagerPolls bool
 }
 
 // Connect returns the agent of a Delegation, and creates its client if needed. If the agent can't be used,
@@ -196,9 +196,18 @@ func (p *Pool) newAgent(ra *v1alpha1.RemoteAgent) Agent {
 		canStream:   usesStreams(ra),
 		canPush:     usesPush(ra) && !state.hasRefusedPush(revision),
 
-		declaredRate:    int(ra.Spec.Delivery.RequestsPerMinute),
-		hasPollInterval: ra.Spec.Updates.PollInterval.Duration != 0,
+		declaredRate:     int(ra.Spec.Delivery.RequestsPerMinute),
+		allowsEagerPolls: allowsEagerPolls(ra),
 	}
+}
+
+// allowsEagerPolls reports whether frequent polls can't run into a rate limit that the operator doesn't know, and the
+// user has chosen no interval.
+func allowsEagerPolls(ra *v1alpha1.RemoteAgent) bool {
+	if ra.Spec.Updates.PollInterval.Duration != 0 || ra.Status.Endpoint == nil {
+		return false
+	}
+	return ra.Spec.Delivery.RequestsPerMinute > 0 || agentclient.IsInCluster(*ra.Status.Endpoint, ra.Namespace)
 }
 
 func limitsOf(ra *v1alpha1.RemoteAgent) admission.Limits {

@@ -52,7 +52,7 @@ func (a *Agent) TrackTask(d *v1alpha1.Delegation, jobsQueued, replySending bool)
 		ReplySending: replySending,
 
 		RequestsPerMinute: a.declaredRate,
-		MayPollEagerly:    !a.hasPollInterval,
+		MayPollEagerly:    a.allowsEagerPolls,
 	})
 }
 

@@ -45,6 +45,10 @@ func (d *draft) addResults(ctx context.Context, selector string) error {
 		return err
 	}
 
+	d.readsBucket = slices.ContainsFunc(selected.items, func(job *v1alpha1.Delegation) bool {
+		return job.Spec.Output.Store == v1alpha1.OutputBucket && slices.Contains(batch.Delegations, job.Name)
+	})
+
 	part := v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ResultsOf: batch}}
 	d.Spec.Message.Parts = append(d.Spec.Message.Parts, part)
 	return nil

@@ -4,10 +4,41 @@
 package cli
 
 import (
+	"context"
+	"fmt"
 	"slices"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 )
+
+// hideResultLikeSources gives a job without --store the store Bucket if it reads a job with that store. Otherwise the
+// job would stall, as it does if a source is created later or isn't read for --dry-run=client.
+func (d *draft) hideResultLikeSources(ctx context.Context) error {
+	if d.Spec.Output.Store != "" || d.Spec.Continues != nil {
+		return nil
+	}
+
+	for _, part := range d.Spec.Message.Parts {
+		if part.ValueFrom == nil || part.ValueFrom.ArtifactRef == nil || d.dryRun == "client" {
+			continue
+		}
+
+		source, err := compose.Find(ctx, d.client, d.namespace, part.ValueFrom.ArtifactRef.Delegation)
+		if err != nil {
+			return fmt.Errorf("--from-artifact: %w", err)
+		}
+		if source != nil && source.Spec.Output.Store == v1alpha1.OutputBucket {
+			d.readsBucket = true
+		}
+	}
+
+	if d.readsBucket {
+		d.Spec.Output.Store = v1alpha1.OutputBucket
+		d.note("note: the job gets the store Bucket, like a job whose result it reads. To change that, use --store.")
+	}
+	return nil
+}
 
 // warnIfResultIsReadable warns if a message comes from a Secret, but its job stores the result where the view role can
 // read it. sent is the job itself, or a reply to it.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -163,6 +164,9 @@ func (p *plugin) printWarnings(d *v1alpha1.Delegation) {
 	if state.HasUncomparedTask(d) {
 		p.note("warning: %s has the task that the agent already had for messageId %s, and the messages can't be "+
 			"compared. A changed message needs a new messageId", d.Name, d.Status.Delivery.MessageID)
+	}
+	if slices.ContainsFunc(d.Status.Output(), func(result v1alpha1.ArtifactStatus) bool { return result.Redacted }) {
+		p.note("warning: a result of %s is redacted, because it quoted a credential or a Secret's value", d.Name)
 	}
 	if state.IsOverruled(d) && hasTaskFailed {
 		p.note("warning: %s was marked as done after its task had failed, so its result may be an error message", d.Name)

@@ -28,7 +28,7 @@
 //	a call slot       too many calls or bytes are in flight          the end of a call
 //	the rate limit    requestsPerMinute is used up                   its token
 //	                  a call other than a message got a 429          its own timer
-//	                  eager polls test a limit, or have met a 503    its own timer
+//	                  eager polls have just met a 503                its own timer
 //	a gap             its own reads have used up a rate limit        its own timer
 //	a write permit    its namespace has too many writes in flight    the end of a write
 //	response memory   other large responses are being read           the storing of such a response

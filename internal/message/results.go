@@ -26,6 +26,8 @@ type JoinedResults struct {
 type namedResult struct {
 	Name string `json:"name"`
 	Text string `json:"text"`
+	// Redacted tells the model that the text lacks a value.
+	Redacted bool `json:"redacted,omitempty"`
 }
 
 // JoinableResult returns the entry of a job's main result. It returns nil unless the job has completed, and that result
@@ -44,7 +46,7 @@ func JoinableResult(status *v1alpha1.DelegationStatus) *v1alpha1.ArtifactStatus 
 }
 
 // Add appends a job's result. If that isn't UTF-8, which JSON would corrupt, the job counts as failed.
-func (j *JoinedResults) Add(job string, content []byte) {
+func (j *JoinedResults) Add(job string, content []byte, redacted bool) {
 	if !utf8.Valid(content) {
 		j.AddFailed(job)
 		return
@@ -53,7 +55,7 @@ func (j *JoinedResults) Add(job string, content []byte) {
 	if len(j.results) > 0 {
 		j.results = append(j.results, ',')
 	}
-	j.results = append(j.results, encodeForModel(namedResult{Name: job, Text: string(content)})...)
+	j.results = append(j.results, encodeForModel(namedResult{Name: job, Text: string(content), Redacted: redacted})...)
 }
 
 // AddFailed appends a job that has no result.

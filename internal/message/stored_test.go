@@ -154,10 +154,10 @@ func TestStoredSpecDigestWithEveryField(t *testing.T) {
 // The digests of a message cover these bytes, including the order of the members and each escape sequence.
 func TestStoredJoinedResults(t *testing.T) {
 	var joined JoinedResults
-	joined.Add("web", []byte("<a> & \"b\" \\ / €\n\r\t\b\f\x00\x1f\x7f\u2028\ufffd😀"))
+	joined.Add("web", []byte("<a> & \"b\" \\ / €\n\r\t\b\f\x00\x1f\x7f\u2028\ufffd😀"), false)
 	joined.AddFailed("shop")
-	joined.Add("api", nil)
-	joined.Add("blog", []byte{0xff})
+	joined.Add("api", nil, false)
+	joined.Add("blog", []byte{0xff}, false)
 
 	value := joined.Value()
 
@@ -173,8 +173,8 @@ func TestStoredDigestsWithJoinedResults(t *testing.T) {
 	d := delegation(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ResultsOf: batch}})
 
 	var joined JoinedResults
-	joined.Add("b", []byte("ok"))
-	joined.Add("a", []byte("ok"))
+	joined.Add("b", []byte("ok"), false)
+	joined.Add("a", []byte("ok"), false)
 	m, err := Build(d, record.Envelope{}, func(v1alpha1.ValueSource) (Value, error) { return joined.Value(), nil })
 	if err != nil {
 		t.Fatal(err)

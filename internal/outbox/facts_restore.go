@@ -34,7 +34,7 @@ func (dec *decision) wasHeldAtRestore() bool {
 	if d.Generation > 1 {
 		return dec.status.Delivery.Internal.HeldAtRestore == d.UID
 	}
-	return d.CreationTimestamp.Before(dec.spec.NotBefore)
+	return dec.wasCreatedBeforeStart()
 }
 
 // wasPendingInBackup reports whether the latest message is older than a restore.

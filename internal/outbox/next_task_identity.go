@@ -61,6 +61,11 @@ func (r TaskIdentity) Check(result wire.Result) wire.Result {
 	}
 }
 
+// NeedsHistory reports whether only the whole history of a shortened task can show that it is the Delegation's.
+func (r TaskIdentity) NeedsHistory(task *wire.Task) bool {
+	return task != nil && task.Shortened && knownToDiffer(r.ContextID, task.ContextID)
+}
+
 // isMismatch reports whether a task has both a different contextId and a history without any of the messages. A missing
 // contextId or history proves nothing.
 func (r TaskIdentity) isMismatch(task *wire.Task) bool {

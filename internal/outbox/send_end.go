@@ -72,7 +72,7 @@ func (dec *decision) explainUndelivered(report *record.Report) *record.Report {
 	case fresh && dec.isReappliedManifest():
 		// The agent may have done the work long ago, and forgotten the task since.
 		return dec.explain(text.EarlierDeliveryUnknown, "cause", report.Summary, "why", report.Message)
-	case !dec.isPredecessorNotRuledOut():
+	case !dec.isPredecessorNotRuledOut(), fresh && dec.wasCreatedBeforeStart():
 		return report
 	case !dec.mayLearnFromLookup():
 		return dec.explain(text.EarlierDeliveryUnknown, "cause", report.Summary, "why", report.Message)

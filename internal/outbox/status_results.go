@@ -17,8 +17,8 @@ import (
 // so that nobody repeats its work, but it hasn't succeeded.
 
 // ReportStoredResults makes the conditions of a Completed Delegation say if some results couldn't be stored, or if the
-// main result isn't the only text. It modifies the Delegation, which has the update's status, in place. [Next] can't do
-// this, because results are stored after it has returned.
+// main result is redacted or isn't the only text. It modifies the Delegation, which has the update's status, in place.
+// [Next] can't do this, because results are stored after it has returned.
 func ReportStoredResults(delegation *v1alpha1.Delegation, update Update) {
 	status := &delegation.Status
 	if status.Reason() != v1alpha1.ReasonCompleted {
@@ -38,6 +38,10 @@ func ReportStoredResults(delegation *v1alpha1.Delegation, update Update) {
 	case lacksResults(&delegation.Spec, status):
 		restateSuccess(writer, v1alpha1.ReasonResultMissing, "result incomplete: "+status.OmittedArtifacts.Message)
 		setSummary(status, "result incomplete")
+	case hasRedactedResult(status) && !isMarkedDone(status):
+		restateSuccess(writer, v1alpha1.ReasonCompleted,
+			"the task has completed. Its main result is redacted, because it quoted a credential or a Secret's value")
+		setSummary(status, "result redacted")
 	case status.Result.HasOtherTexts && !isMarkedDone(status):
 		restateSuccess(writer, v1alpha1.ReasonCompleted,
 			"the task has completed with several texts. status.result has the last one, and status.artifacts lists all")
@@ -47,6 +51,11 @@ func ReportStoredResults(delegation *v1alpha1.Delegation, update Update) {
 // lacksResults reports whether some results aren't stored, although the job stores them and no user has done without.
 func lacksResults(spec *v1alpha1.DelegationSpec, status *v1alpha1.DelegationStatus) bool {
 	return status.OmittedArtifacts != nil && !isMarkedDone(status) && spec.Output.Store != v1alpha1.OutputNone
+}
+
+func hasRedactedResult(status *v1alpha1.DelegationStatus) bool {
+	main := status.FindArtifact("")
+	return main != nil && main.Redacted
 }
 
 func isMarkedDone(status *v1alpha1.DelegationStatus) bool {

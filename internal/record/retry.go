@@ -78,6 +78,9 @@ func (r *Record) ExplainRefusedRetry() string {
 	if !CanRetry(r.Delegation) {
 		return fmt.Sprintf("the job is %s", r.Status.Phase)
 	}
+	if r.HasPendingDone() {
+		return "the job is marked as done"
+	}
 	if r.Retry.Number >= MaxRetries {
 		return "the job has had too many retries"
 	}

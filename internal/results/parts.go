@@ -213,6 +213,7 @@ func Join(parts []Part, message []byte) []Part {
 			part := text[0]
 			if len(text) > 1 {
 				part.Content = joinFragments(text, message)
+				part.Redacted = slices.ContainsFunc(text, func(fragment Part) bool { return fragment.Redacted })
 			}
 			joined = append(joined, part)
 		}

@@ -201,6 +201,11 @@ func followsUp(d, earlier *v1alpha1.Delegation) bool {
 	return slices.Contains(sentAttempt(d).References, earlier.Status.TaskID)
 }
 
+// WindowNote says until when the open question can be approved. It is empty if the job has no window.
+func (it *item) WindowNote() string {
+	return state.WindowNote(it.Delegation)
+}
+
 // Expiry returns when the open question times out, or nil if it doesn't.
 func (it *item) Expiry() *metav1.Time {
 	expiry := state.QuestionExpiry(it.Delegation)

@@ -251,6 +251,7 @@ var templateFuncs = template.FuncMap{
 	"grounds":              screen.GroundsOf,
 	"hasStartedTask":       state.HasStartedTask,
 	"icon":                 stateIcon,
+	"lateStartWarning":     lateStartWarning,
 	"waitsForStart":        state.IsWaitingForStart,
 	"isFinished":           record.IsFinished,
 	"latest":               describeLatest,

@@ -93,6 +93,10 @@ type traits struct {
 	hidesHistory bool
 	// hasHugeHistory makes a poll of a completed task too large, unless it asks for only one message.
 	hasHugeHistory bool
+	// hasLongHistory makes each task too large to be polled whole while it runs. See long_history_test.go.
+	hasLongHistory bool
+	// isLocal puts the agent on loopback, where it is polled eagerly.
+	isLocal bool
 	// screensPushURLs makes the RemoteAgent ask for push notifications, and the agent refuse each request with their URL.
 	screensPushURLs bool
 	// worksOutsideCalls keeps the RemoteAgent from declaring that the agent reports all of its work.
@@ -134,10 +138,10 @@ type traits struct {
 func (t traits) String() string {
 	return fmt.Sprintf("blocks=%t storesLate=%t rateLimit=%+v deduplicates=%t lookup=%s cantCancel=%t reportsLostAsInternal=%t "+
 		"hasSessions=%t promisesInCard=%t namesStore=%t declaresContract=%t asksWithForm=%t asksUntyped=%t "+
-		"maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
+		"isLocal=%t hasLongHistory=%t maxActiveTasks=%d maxInFlight=%d requestsPerMinute=%d",
 		t.holdsResponse, t.storesLate, t.rateLimit, t.deduplicates, t.lookup, t.cantCancel, t.reportsLostAsInternal, t.hasSessions,
 		t.promisesInCard, t.namesStore, t.declaresContract, t.asksWithForm, t.asksUntyped,
-		t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
+		t.isLocal, t.hasLongHistory, t.limits.MaxActiveTasks, t.limits.MaxInFlight, t.limits.RequestsPerMinute)
 }
 
 // maxInFlight returns the limit of the agent's RemoteAgent for open sends.
@@ -173,6 +177,8 @@ type agent struct {
 	tasks   []*task
 	// lostStores counts how often the agent has forgotten its tasks.
 	lostStores int
+	// polledBytes is the size of the tasks that polls have returned, if hasLongHistory is set.
+	polledBytes int
 	// openJobs counts the messages of jobs that await their response.
 	openJobs int
 	arrivals []arrival
@@ -196,6 +202,9 @@ func (w *world) startAgent(namespace, name string, traits traits) *agent {
 
 	w.agents = append(w.agents, a)
 	a.address = fmt.Sprintf("192.0.2.%d:80", len(w.agents)) // a name would need a name server
+	if traits.isLocal {
+		a.address = fmt.Sprintf("127.0.0.%d:80", len(w.agents))
+	}
 	return a
 }
 
@@ -379,6 +388,9 @@ func (a *agent) handleGetTask(c call) (result any, code int) {
 	}
 	if a.hasHugeHistory && t.stepAt(time.Now()).state == completed {
 		return t.encodeWithHugeHistory(c), 0
+	}
+	if a.hasLongHistory {
+		return t.encodeWithLongHistory(c), 0
 	}
 	return t.encodeForPoll(), 0
 }

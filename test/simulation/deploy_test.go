@@ -115,6 +115,9 @@ func resumesAfterDeploy(status int) func(*world) {
 		}
 
 		time.Sleep(resumesWithin)
+		if status == http.StatusServiceUnavailable {
+			time.Sleep(time.Minute) // it may have been a rate limit, so the requests are spaced out
+		}
 		a.expectStartedTasks(20)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// eagerScenarios follow a few young tasks, which are polled about twice a second. That exceeds a rate limit of 60
-// requests a minute, if the RemoteAgent doesn't declare it.
+// eagerScenarios follow a few young tasks, which are polled about twice a second if their agent is local or
+// declares its rate limit.
 var eagerScenarios = map[string]func(*world){
 	"the result of a single task shows within a second": func(w *world) {
-		a := w.setUp(traits{})
+		a := w.setUp(traits{isLocal: true})
 
 		const tasks = 9
 		for i := range tasks {
@@ -28,7 +28,7 @@ var eagerScenarios = map[string]func(*world){
 		w.expect(isPrompt, "the results are late by %s; want %d of less than a second", delays, tasks)
 	},
 	"a task with a pollInterval isn't polled eagerly": func(w *world) {
-		a := w.setUp(traits{pollInterval: 2 * time.Second})
+		a := w.setUp(traits{isLocal: true, pollInterval: 2 * time.Second})
 		a.submit(books, script{Name: "pay", Work: time.Minute})
 		w.mustAwait(books, "pay", v1alpha1.ReasonWorking)
 
@@ -36,22 +36,22 @@ var eagerScenarios = map[string]func(*world){
 
 		w.expect(requests <= 8, "the agent got %d requests; want at most 8", requests)
 	},
+	"an agent outside the cluster isn't probed for its rate limit": func(w *world) {
+		a := w.setUp(traits{rateLimit: rateLimit{perMinute: 60, hides429: true}})
+
+		for i := range 3 {
+			a.submit(books, script{Name: fmt.Sprint("pay-", i), Work: time.Minute})
+		}
+
+		w.expectEnd(books, "pay-2", 70*time.Second, v1alpha1.PhaseCompleted)
+		a.expectNoThrottling()
+	},
 	"no job is refused at a limit per minute with 429": messagesAfterEagerPolls(rateLimit{perMinute: 60}),
 	"no job is refused at a limit per minute with 503": messagesAfterEagerPolls(rateLimit{perMinute: 60, hides429: true}),
 	"no job is refused at a sliding window with 503":   messagesAfterEagerPolls(rateLimit{perMinute: 60, slides: true, hides429: true}),
 	"no job is refused at a token bucket with 503":     messagesAfterEagerPolls(rateLimit{perMinute: 60, burst: 20, hides429: true}),
-	"jobs are sent while eager polls show that there is no low limit": func(w *world) {
-		a := w.setUp(traits{})
-
-		for i := range 6 {
-			name := fmt.Sprint("pay-", i)
-			a.submit(books, script{Name: name, Work: time.Minute})
-			time.Sleep(12 * time.Second) // longer than a job waits for the polls
-			w.expect(a.hasStarted(name), "%s hasn't begun", name)
-		}
-	},
 	"a job doesn't wait past its notAfter for eager polls to age": func(w *world) {
-		a := w.setUp(traits{rateLimit: rateLimit{perMinute: 60, burst: 20, hides429: true}})
+		a := w.setUp(traits{isLocal: true, rateLimit: rateLimit{perMinute: 60, burst: 20, hides429: true}})
 		a.exhaustLimitWithPolls()
 		a.setLimit(rateLimit{})
 
@@ -64,7 +64,7 @@ var eagerScenarios = map[string]func(*world){
 // messagesAfterEagerPolls creates jobs and a reply right after eager polls have used up a limit.
 func messagesAfterEagerPolls(limit rateLimit) func(*world) {
 	return func(w *world) {
-		a := w.setUp(traits{rateLimit: limit, lookup: v1alpha1.LookupNone})
+		a := w.setUp(traits{isLocal: true, rateLimit: limit, lookup: v1alpha1.LookupNone})
 		a.awaitQuestion()
 		a.exhaustLimitWithPolls()
 

@@ -16,6 +16,22 @@ import (
 //
 // Time is virtual. When a scenario returns, an on-call user runs the commands that the jobs suggest.
 var endingScenarios = map[string]func(*world){
+	"marking a job as done wins over a retry that hasn't begun": func(w *world) {
+		a := w.setUp(traits{})
+		a.submit(books, script{Name: "pay", Work: time.Second, Failures: 1}, withMessageID("m-1"))
+		w.mustAwait(books, "pay", v1alpha1.ReasonFailed)
+
+		w.crashAnd(func(w *world) {
+			w.run("kubectl delegation resolve -n books pay --done --wait=false")
+			w.run("kubectl delegation retry -n books pay --force")
+			w.expect(w.get(books, "pay").Spec.RetryRequest == nil, "the plugin has requested a retry; want it to refuse")
+
+			w.run(`kubectl patch delegation -n books pay -p '{"spec":{"retryRequest":{"number":1,"messageId":"books/m-1","force":true}}}'`)
+		})
+
+		w.expectPhaseAfter(time.Minute, "pay", v1alpha1.PhaseCompleted)
+		a.expectTasks("pay", failed)
+	},
 	"adoption of a lost task names a way out": func(w *world) {
 		a := w.setUp(traits{lookup: v1alpha1.LookupNone, reportsLostAsInternal: true})
 		a.loseNextResponse()

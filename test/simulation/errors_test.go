@@ -56,6 +56,14 @@ var errorScenarios = map[string]func(*world){
 		a.expectTasks("pay", completed)
 		w.expectBroken(promiseDone) // until the retry
 	},
+	"a 429 after the work doesn't repeat it at an agent that lists its tasks": func(w *world) {
+		a := w.setUp(traits{})
+
+		a.submitBehindError(http.StatusTooManyRequests, v1alpha1.ReasonCompleted)
+
+		a.expectTasks("pay", completed)
+		w.expectBroken(promiseDone) // until the lookup
+	},
 }
 
 // submitBehindError starts three minutes of work, to which the gateway immediately responds with an HTTP status.

@@ -45,7 +45,7 @@ var pollScenarios = map[string]func(*world){
 		w.expectWithinSeconds("pay", v1alpha1.ReasonCompleted)
 	},
 	"a question shows within seconds after a 429 has ended the eager polls": func(w *world) {
-		a := w.setUp(traits{})
+		a := w.setUp(traits{isLocal: true})
 		a.refuseMessages(http.StatusTooManyRequests, time.Second)
 
 		a.submit(books, script{Name: "pay", Work: 2 * time.Second, Questions: 1})

@@ -66,6 +66,8 @@ func inventSchedule(w *world) {
 	shared = mayNameStore(w.newDice("store id"), shared, isOrdinaryDay)
 	shared.asksWithForm = w.newDice("form").chance(35)
 	shared.asksUntyped = shared.asksWithForm && w.newDice("untyped").chance(30)
+	shared.isLocal = w.newDice("local").chance(50)
+	shared.hasLongHistory = w.newDice("long history").chance(10)
 
 	agents := []*agent{w.startAgent(platform, "shared", shared)}
 	if d.chance(25) {

@@ -102,7 +102,42 @@ var windowScenarios = map[string]func(*world){
 		w.crashAnd(func(*world) { time.Sleep(2 * time.Hour) })
 
 		w.expectPhaseAfter(time.Minute, "pay", v1alpha1.PhaseUndelivered)
+		w.expectReason("pay", v1alpha1.ReasonUndelivered)
 		a.expectArrivals(0)
+	},
+	"approval isn't sent after the window, until a user moves its end": func(w *world) {
+		a := w.askAfterWindow()
+
+		w.replyToPayment(firstReply, "approve")
+
+		w.expectPhaseAfter(time.Minute, firstReply, v1alpha1.PhaseRejected)
+		w.expectMessage(books, firstReply, "the window of Delegation pay closed")
+		w.expectReason("pay", v1alpha1.ReasonInputRequired)
+		a.expectArrivals(1)
+
+		w.run(`kubectl patch delegation -n books pay -p '{"spec":{"notAfter":"2100-01-01T00:00:00Z"}}'`)
+		w.replyToPayment("pay-reply-2", "approve")
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
+	},
+	"rejection is sent after the window": func(w *world) {
+		a := w.askAfterWindow()
+
+		w.replyToPayment(firstReply, "reject")
+
+		w.mustAwait(books, firstReply, v1alpha1.ReasonCompleted)
+		a.expectArrivals(2)
+	},
+	"message in doubt isn't replayed after the window, until a user resends it": func(w *world) {
+		a := w.setUp(traits{deduplicates: true, lookup: v1alpha1.LookupNone})
+		a.refuseMessages(http.StatusBadGateway, 20*time.Minute)
+		a.submitPayment(notBefore(time.Minute), notAfter(10*time.Minute))
+
+		w.expectPhaseAfter(time.Hour, "pay", v1alpha1.PhaseUnknown)
+		w.expectMessage(books, "pay", "window has closed")
+		a.expectStartedTasks(0)
+
+		w.run("kubectl delegation resolve -n books pay --resend")
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 	},
 	"job that gets a 429 ends when its window closes, and runs if a user retries it": func(w *world) {
 		a := w.setUp(traits{})
@@ -163,6 +198,21 @@ func (w *world) planPayment(options ...option) *agent {
 
 	time.Sleep(10 * time.Minute)
 	return a
+}
+
+// askAfterWindow lets the job "pay" ask inside its window, and waits until that has closed.
+func (w *world) askAfterWindow() *agent {
+	a := w.setUp(traits{asksWithForm: true})
+	a.submit(books, script{Name: "pay", Work: time.Second, Questions: 1}, notBefore(time.Minute), notAfter(10*time.Minute))
+	w.mustAwait(books, "pay", v1alpha1.ReasonInputRequired)
+
+	time.Sleep(10 * time.Minute)
+	return a
+}
+
+func (w *world) replyToPayment(name, text string) {
+	job := w.get(books, "pay")
+	w.replyInWords(name, job, job.Status.OpenQuestion(), text)
 }
 
 func (w *world) expectPaymentToStart() {

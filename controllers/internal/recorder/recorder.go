@@ -22,14 +22,14 @@ const (
 	eventBurst = 100
 )
 
-// Emit emits an Event regarding an object, after sanitizing and truncating its message. The related object may be nil.
+// Emit emits an Event regarding an object, after masking, sanitizing and truncating its message. related may be nil.
 func Emit(recorder events.EventRecorder, regarding, related runtime.Object, action string, event record.Event) {
 	eventType := corev1.EventTypeNormal
 	if event.Warning {
 		eventType = corev1.EventTypeWarning
 	}
 
-	note := textutil.CleanMessage(event.Message, maxNoteBytes)
+	note := textutil.CleanMessage(textutil.MaskCredentials(event.Message), maxNoteBytes)
 	recorder.Eventf(regarding, related, eventType, event.Reason, action, "%s", note)
 }
 

@@ -120,6 +120,9 @@ type SendOptions struct {
 
 	// Wait, if set, lets the call outlast the attempt's deadline.
 	Wait *ResponseWait
+
+	// NotAfter, if set, is the time from which no request begins. The result is then NotSent.
+	NotAfter time.Time
 }
 
 // Client calls one agent. It is safe for concurrent use. It has no default timeout, so callers set one in the context.
@@ -234,6 +237,7 @@ func (c *Client) sendMessage(
 	}
 	encoded.messageID = req.Message.ID
 	encoded.deadline = deadline
+	encoded.notAfter = options.NotAfter
 	encoded.wait = options.Wait
 	encoded.onWritten = options.OnWritten
 

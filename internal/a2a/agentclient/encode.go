@@ -61,6 +61,8 @@ type request struct {
 
 	// deadline is the time after which no part of a message is written. It is zero for idempotent calls.
 	deadline time.Time
+	// notAfter is SendOptions.NotAfter.
+	notAfter time.Time
 	// wait is SendOptions.Wait.
 	wait *ResponseWait
 	// transmission tracks the current round trip of a message. It is nil for idempotent calls.

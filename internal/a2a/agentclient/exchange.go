@@ -21,7 +21,10 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
-var errAttemptExpired = errors.New("the attempt's deadline has passed")
+var (
+	errAttemptExpired = errors.New("the attempt's deadline has passed")
+	errTooLateToBegin = errors.New("the latest time for sending the message has passed")
+)
 
 // response is everything that is known after a request. It is the input of classifyResponse.
 type response struct {
@@ -47,6 +50,8 @@ type response struct {
 
 	// credentials are the request headers that Config.Authorize set, if any.
 	credentials http.Header
+	// redacted is true if a secret was removed from body.
+	redacted bool
 	// secrets must be removed from error texts, which can also come from a header or from the network.
 	secrets []string
 }
@@ -94,12 +99,16 @@ func (c *Client) send(ctx context.Context, req *request, decodePayload decodeFun
 	}
 
 	result = decodePayload(payload)
+	result.Bytes = len(resp.body)
 	if resp.tooLarge {
 		return decode.DropPartialResults(result)
 	}
 
+	if resp.redacted {
+		markRedactedParts(&result)
+	}
 	if secrets := c.secrets(minSecret); secrets != nil {
-		maskInFiles(&result, withMinLength(c.options.Secrets, minSecret))
+		maskInFiles(&result, textsToRedact(c.options.Secrets, minSecret))
 		maskAcrossParts(&result, secrets)
 	}
 	return result
@@ -148,6 +157,9 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 	if err := c.options.RateLimit.Spend(ctx); err != nil {
 		return response{err: err, code: cancellationCode(ctx)}
 	}
+	if c.isTooLateToBegin(req) {
+		return response{err: errTooLateToBegin, code: wire.CodeAttemptExpired}
+	}
 
 	header := http.Header{}
 	maps.Copy(header, c.config.Header)
@@ -167,8 +179,9 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 		resp.code = wire.CodeAttemptExpired
 	}
 
-	resp.body = decode.WithoutPrivateState(resp.body)
-	resp.body = redactJSON(resp.body, c.secrets(minSecret), protocolMembers)
+	received := decode.WithoutPrivateState(resp.body)
+	resp.body = redactJSON(received, c.secrets(minSecret), protocolMembers)
+	resp.redacted = resp.body != received
 	resp.credentials = credentials
 	resp.secrets = c.secrets(minErrorSecret)
 
@@ -177,6 +190,10 @@ func (c *Client) exchange(ctx context.Context, req *request, budget *responseBud
 
 func (c *Client) attemptExpired(req *request) bool {
 	return req.isMessage() && !c.config.Now().Before(req.deadline)
+}
+
+func (c *Client) isTooLateToBegin(req *request) bool {
+	return !req.notAfter.IsZero() && !c.config.Now().Before(req.notAfter)
 }
 
 // credentialHeaders returns the headers that Config.Authorize sets, or nil if the agent needs no credentials.

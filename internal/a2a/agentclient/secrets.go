@@ -4,19 +4,19 @@
 package agentclient
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
-	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // Agents echo the credentials and the values from Secrets that they receive, and their responses are visible to users
@@ -131,16 +131,48 @@ func (h *SecretHistory) list(minLength int) []string {
 
 // secrets returns the agent's credentials and the caller's secrets that have at least minLength bytes.
 func (c *Client) secrets(minLength int) []string {
-	return append(c.config.History.list(minLength), withMinLength(c.options.Secrets, minLength)...)
+	return append(c.config.History.list(minLength), textsToRedact(c.options.Secrets, minLength)...)
 }
 
-func withMinLength(secrets []string, minLength int) []string {
-	return slices.DeleteFunc(slices.Clone(secrets), func(secret string) bool { return len(secret) < minLength })
+// textsToRedact returns the secrets that have at least minLength bytes, and the forms that they have in a text that is
+// JSON itself, such as a question that quotes a call's arguments.
+func textsToRedact(secrets []string, minLength int) []string {
+	var texts []string
+	for _, secret := range secrets {
+		if len(secret) >= minLength {
+			escaped := escapeJSON(secret)
+			texts = append(texts, slices.Compact([]string{secret, escaped, escapeNonASCII(escaped)})...)
+		}
+	}
+	return texts
+}
+
+// escapeJSON returns the content of the JSON string for a text.
+func escapeJSON(text string) string {
+	var encoded strings.Builder
+	encoder := json.NewEncoder(&encoded)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(text) // every string can be encoded
+
+	return strings.TrimSuffix(strings.TrimPrefix(encoded.String(), `"`), "\"\n")
+}
+
+// escapeNonASCII escapes what Python's json.dumps additionally does by default.
+func escapeNonASCII(text string) string {
+	var escaped []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit < utf8.RuneSelf {
+			escaped = append(escaped, byte(unit))
+		} else {
+			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+		}
+	}
+	return string(escaped)
 }
 
 // Redact returns a text as it appears in a response to a call with the given CallOptions.Secrets.
 func Redact(text string, secrets []string) string {
-	return replaceSecrets(text, longestFirst(withMinLength(secrets, minSecret)))
+	return replaceSecrets(text, longestFirst(textsToRedact(secrets, minSecret)))
 }
 
 // longestFirst returns the order of replacement in which nothing is left of a secret that contains another.
@@ -225,12 +257,7 @@ func redactJSONString(content string, secrets []string) string {
 		return content
 	}
 
-	var encoded strings.Builder
-	encoder := json.NewEncoder(&encoded)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(replaced) // every string can be encoded
-
-	return strings.TrimSuffix(strings.TrimPrefix(encoded.String(), `"`), "\"\n")
+	return escapeJSON(replaced)
 }
 
 // trimPartialCharacter makes the last string of a truncated response decodable, if it ends within an escape or a UTF-8
@@ -282,70 +309,4 @@ func mayContain(text string, secrets []string) bool {
 		}
 		return strings.Contains(text, secret) || strings.ContainsAny(secret, alwaysEscaped)
 	})
-}
-
-// maskAcrossParts overwrites secrets that span several text parts, as when a model streams one token by token. Such
-// parts are joined later.
-func maskAcrossParts(result *wire.Result, secrets []string) {
-	textsByKind := map[wire.PartKind][][]byte{}
-	for _, part := range result.Parts() {
-		if part.Text && part.Filename == "" {
-			textsByKind[part.Kind] = append(textsByKind[part.Kind], part.Content)
-		}
-	}
-
-	for _, texts := range textsByKind {
-		if len(texts) > 1 {
-			maskJoined(texts, secrets)
-		}
-	}
-
-	if result.Task != nil {
-		decode.RefreshPreview(result.Task)
-		maskLastWords(result.Task, secrets)
-	}
-}
-
-// maskLastWords overwrites secrets in the words before a question, which were joined from the messages of a history.
-func maskLastWords(task *wire.Task, secrets []string) {
-	words := []byte(task.LastWords)
-	maskJoined([][]byte{[]byte(task.TextBeforeLastWords), words}, secrets)
-
-	task.LastWords = string(words)
-	task.TextBeforeLastWords = ""
-}
-
-// maskInFiles overwrites secrets in the decoded parts. A file is encoded in base64 on the wire, which hides them there.
-// So does a member that is named like an ID, which a tool's result may have.
-func maskInFiles(result *wire.Result, secrets []string) {
-	var contents [][]byte
-	for _, part := range result.Parts() {
-		contents = append(contents, part.Content)
-		if part.Report != nil {
-			contents = append(contents, part.Report.Result)
-		}
-	}
-
-	for _, content := range contents {
-		for _, secret := range secrets {
-			if bytes.Contains(content, []byte(secret)) {
-				maskJoined([][]byte{content}, []string{secret})
-			}
-		}
-	}
-}
-
-// maskJoined overwrites, in place, the secrets in the concatenation of texts with asterisks.
-func maskJoined(texts [][]byte, secrets []string) {
-	joined := bytes.Join(texts, nil)
-	for _, secret := range secrets {
-		if bytes.Contains(joined, []byte(secret)) { // ReplaceAll always copies
-			joined = bytes.ReplaceAll(joined, []byte(secret), bytes.Repeat([]byte("*"), len(secret)))
-		}
-	}
-
-	for _, text := range texts {
-		copy(text, joined)
-		joined = joined[len(text):]
-	}
 }

@@ -40,6 +40,16 @@ func TestSecretsOfACallAreRedacted(t *testing.T) {
 			parts:  `{"text":"correct-horse"},{"text":"-battery"}`,
 			want:   "*********************",
 		},
+		"from a text that quotes it as JSON": {
+			secret: "BEGIN KEY\n\"value\"",
+			parts:  `{"text":"install({\"key\": \"BEGIN KEY\\n\\\"value\\\"\"})"}`,
+			want:   `install({"key": "(redacted)"})`,
+		},
+		"from a text that quotes it as Python's JSON does": {
+			secret: "sésame-ouvre-toi😀",
+			parts:  `{"text":"used s\\u00e9same-ouvre-toi\\ud83d\\ude00"}`,
+			want:   "used (redacted)",
+		},
 		"unless one is so short that it occurs by chance": {
 			secret: "1234",
 			parts:  `{"text":"order 12345"}`,
@@ -54,6 +64,7 @@ func TestSecretsOfACallAreRedacted(t *testing.T) {
 			result := client.With(CallOptions{Secrets: []string{tc.secret}}).GetTask(t.Context(), "t-1")
 
 			assert.Equal(t, "the result", strings.Join(firstArtifactContents(t, requireTask(t, result)), ""), tc.want)
+			assert.Same(t, "its mark", result.Parts()[0].Redacted, len(tc.secret) >= minSecret)
 		})
 	}
 }

@@ -30,6 +30,32 @@ func (c *Client) GetTask(ctx context.Context, taskID string) wire.Result {
 	return result
 }
 
+// GetProgress reads a running task with only the latest message of its history, which shows whether it has moved on. If
+// the task asks or has ended, or the agent refuses that request, it returns the result of GetTask instead.
+func (c *Client) GetProgress(ctx context.Context, taskID string) wire.Result {
+	result := c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: new(1)})
+
+	task := result.Task
+	if refusesParams(result) || isTooLarge(result) {
+		return c.GetTask(ctx, taskID)
+	}
+	if task == nil {
+		return result
+	}
+	if task.State.Terminal() || task.State.Interrupted() {
+		return c.GetTask(ctx, taskID)
+	}
+
+	if task.MessageFromHistory {
+		// That message may be a fragment, in which a secret can't be recognized.
+		task.Message = ""
+		task.MessageParts = nil
+	}
+	task.Shortened = true
+	task.HistoryIncomplete = true
+	return result
+}
+
 // getWholeHistory reads an ended task again, without a historyLength, because the evidence of its work may be in the
 // part that was cut. LangGraph's Agent Server 0.16 refuses a length above 10, but returns everything without one.
 func (c *Client) getWholeHistory(ctx context.Context, cut wire.Result) wire.Result {

@@ -84,3 +84,31 @@ func TestOutageAfterAResponseThatIsTooLarge(t *testing.T) {
 		checkOutcome(t, result, wire.Accepted, "")
 	})
 }
+
+func TestGetProgress(t *testing.T) {
+	tests := map[string]struct {
+		state        string
+		wantMessages int
+	}{
+		"a running task has only its latest message":  {state: "working", wantMessages: 1},
+		"a task that asks has its whole history":      {state: "input-required", wantMessages: 2},
+		"a task that has ended has its whole history": {state: "completed", wantMessages: 2},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			agent := serve(t, func(w http.ResponseWriter, r received) {
+				history := lastMessage
+				if r.param("historyLength").Int() != 1 {
+					history = strings.Replace(history, "[", `[{"messageId":"m-1","role":"ROLE_USER","parts":[{"text":"pay"}]},`, 1)
+				}
+				writeBody(w, r, rpcResult(`{"id":"t-1","status":{"state":"`+tc.state+`"},`+history+`}`))
+			})
+
+			task := requireTask(t, connect(t, agent).GetProgress(t.Context(), "t-1"))
+
+			assert.Same(t, "messages", len(task.History), tc.wantMessages)
+			assert.Same(t, "Shortened", task.Shortened, tc.wantMessages == 1)
+			assert.Same(t, "HistoryTooLarge", task.HistoryTooLarge, false)
+		})
+	}
+}

@@ -59,6 +59,8 @@ type Result struct {
 	// ping itself, so only the proxy sees such a result.
 	Unconfirmed bool
 
+	// Bytes is the size of the body of an accepted response.
+	Bytes int
 	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task
 	// OtherTaskIDs holds the ids of duplicate tasks for the same message, or of the new task that a reply started.

@@ -21,9 +21,7 @@ const (
 	maxEagerPollsPerAgent = 60
 	maxEagerPolls         = 150
 
-	// These protect an agent that is slow, or whose tasks are large. A task is being polled at most a fifth of the time,
-	// and any task of an agent at most half of the time.
-	pausePerPollOfTask  = 4
+	// pausePerPollOfAgent protects a slow agent: any of its tasks is being polled at most half of the time.
 	pausePerPollOfAgent = 2
 )
 
@@ -34,14 +32,8 @@ func (p *Planner) shortenIfEager(task *openTask, interval time.Duration) time.Du
 		return interval
 	}
 
-	shortest := p.load.eagerInterval(task)
-	usual := max(shortest, task.eagerIntervalAt(now))
-	if usual >= min(interval, promptInterval) {
-		return interval
-	}
-
-	eager, allowed := task.Limiter.PlanOptional(usual, shortest)
-	if !allowed {
+	eager := max(p.load.eagerInterval(task), task.eagerIntervalAt(now))
+	if eager >= min(interval, promptInterval) || !task.Limiter.TryOptional(eager) {
 		return interval
 	}
 
@@ -54,12 +46,12 @@ func (t *openTask) wantsEagerPolls() bool {
 	return t.MayPollEagerly && isRunning(t.observed.state) && !hasOtherSignal
 }
 
-// eagerIntervalAt returns the interval that suits the task's age and the duration of its polls.
+// eagerIntervalAt returns the interval that suits the task's age and the cost of its polls.
 func (t *openTask) eagerIntervalAt(now time.Time) time.Duration {
 	age := now.Sub(t.runningSince)
 	young := min(max(age/4, firstEagerInterval), steadyEagerInterval)
 
-	return max(young, age/agePerInterval, t.lastPollTook*pausePerPollOfTask)
+	return max(young, age/agePerInterval, t.pause)
 }
 
 // eagerInterval returns the shortest interval that the budgets of a task's agent and of the manager allow.

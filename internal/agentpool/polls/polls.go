@@ -86,7 +86,7 @@ type Task struct {
 	RequestsPerMinute int
 	// Updates specifies the poll intervals.
 	Updates v1alpha1.Updates
-	// MayPollEagerly is true if the user has chosen no poll interval.
+	// MayPollEagerly is false if the user has chosen a poll interval, or if the agent may have an unknown rate limit.
 	MayPollEagerly bool
 	// HasStream is true if streaming is enabled for the agent.
 	HasStream bool
@@ -122,6 +122,10 @@ type openTask struct {
 	lastPoll time.Time
 	// lastPollTook is how long the last poll took.
 	lastPollTook time.Duration
+	// pause is the time between two polls that the cost of the last one calls for.
+	pause time.Duration
+	// large is true once a poll has returned more than maxSmallTaskBytes.
+	large bool
 	// runningSince is when the task was first tracked, or was last seen to continue after a question.
 	runningSince time.Time
 	// lastHint is when the last hint arrived.
@@ -243,7 +247,7 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 
 	now := p.Clock.Now()
 	task.lastPoll = now
-	task.lastPollTook = now.Sub(started)
+	task.recordCost(now.Sub(started), result)
 
 	failed := result.Task == nil
 	if !failed {
@@ -264,7 +268,7 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 	interval = p.addJitter(uid, interval)
 	if !task.lastHint.Before(started) {
 		// A hint arrived during the poll, so the response may predate the change.
-		interval = HintInterval
+		interval = task.hintInterval()
 	}
 	task.nextPoll = now.Add(max(interval, result.RetryAfter))
 }
@@ -344,12 +348,12 @@ func (p *Planner) Hint(uid types.UID) {
 	p.hinted[uid] = true
 }
 
-// hint brings the next poll forward as far as HintInterval allows.
+// hint brings the next poll forward as far as hintInterval allows.
 func (p *Planner) hint(task *openTask) {
 	now := p.Clock.Now()
 	task.lastHint = now
 
-	earliest := task.lastPoll.Add(HintInterval)
+	earliest := task.lastPoll.Add(task.hintInterval())
 	if !earliest.After(now) {
 		earliest = now
 	}

@@ -118,8 +118,8 @@ func PauseLength(retryAfter time.Duration) time.Duration {
 
 // Pause records that the agent has responded with 429 to a request other than a message.
 //
-// The pause applies only to the Caller's namespace, because the refusal may be about that tenant's own quota. If
-// optional requests may have caused it, the requests of all namespaces are also spaced out for a while.
+// The pause applies only to the Caller's namespace, because the refusal may be about that tenant's own quota. The
+// requests of all namespaces are also spaced out for a while, unless the limit is declared.
 func (c *Caller) Pause(retryAfter time.Duration) {
 	if c != nil {
 		c.limiter.pause(c.namespace, PauseLength(retryAfter))

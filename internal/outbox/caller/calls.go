@@ -23,6 +23,16 @@ func NeedsPolls(d *v1alpha1.Delegation) bool {
 	return !d.Status.State.Terminal() || record.IsStoring(d)
 }
 
+// MayShortenPoll reports whether a poll may leave out the history of d's task. Only a job's running task qualifies, and
+// only while no unfinished reply has claimed its question, since the history shows whether that reply has arrived.
+func MayShortenPoll(d *v1alpha1.Delegation, related outbox.Related) bool {
+	state := d.Status.State
+	isRunning := state != "" && !state.Terminal() && !state.Interrupted()
+	awaitsReply := related.ClaimingReply != nil && !related.ClaimingReply.Lifecycle.IsFinished()
+
+	return d.Spec.Continues == nil && isRunning && !awaitsReply
+}
+
 // MayHaveChangedTask reports whether a reply's update calls for a poll by its job.
 //
 // A reply that wasn't accepted polls the task itself before its next attempt. At a rate limit, a poll by its job could

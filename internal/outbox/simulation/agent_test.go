@@ -95,6 +95,8 @@ const (
 	sendConnectionReset
 	sendInternalError
 	sendSlowResponse
+	// sendLateRateLimit is only for scenarios, because the work is repeated unless a lookup finds it.
+	sendLateRateLimit
 )
 
 func (a *fakeAgent) drawFault() sendFault {
@@ -116,6 +118,8 @@ func (f sendFault) applyTo(response wire.Result) wire.Result {
 	switch f {
 	case sendProxyCrash, sendConnectionReset:
 		return wire.Result{Outcome: wire.Ambiguous, Code: "ConnectionReset", Detail: "EOF"}
+	case sendLateRateLimit:
+		return wire.Result{Outcome: wire.NotSent, Code: wire.CodeTooManyRequests, Detail: "429", RetryAfter: time.Minute}
 	case sendInternalError:
 		return wire.Result{Outcome: wire.Ambiguous, Code: wire.CodeInternalError, Detail: "429 of the model", ErrorReturned: true}
 	default:

@@ -44,6 +44,7 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 		s.checkJournaledEnd(old, write.step.(outbox.Update))
 	case verbRetry:
 		retry := write.step.(outbox.BeginRetry).Journal.Retry
+		s.checkRetryAfterDone(old)
 		s.checkRetryAfterSuccess(old)
 		s.checkRetryAfterWork(old)
 		s.checkRetry(write.id, old, retry)

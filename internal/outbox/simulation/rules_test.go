@@ -61,6 +61,35 @@ var removedRules = []struct {
 	},
 	{
 		removal: defects.Defect{
+			Name:      "no work starts after a job's window",
+			File:      "../facts_window.go",
+			Function:  "windowEnd",
+			Statement: "return time.Time{}",
+		},
+		firstSeed:  3,
+		wantBroken: promiseInTime,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "Done wins over a retry that hasn't begun",
+			File:      "../../record/resolve.go",
+			Function:  "HasPendingDone",
+			Statement: "return false",
+		},
+		firstSeed:  2,
+		wantBroken: promiseNoRerun,
+	},
+	{
+		removal: defects.Defect{
+			Name:      "a message that got a 429 is looked up",
+			File:      "../send_ratelimit.go",
+			Function:  "requireAbsentSinceRateLimit",
+			Statement: "return nil",
+		},
+		scenario: "a 429 after the work is looked up at an agent that lists its tasks",
+	},
+	{
+		removal: defects.Defect{
 			Name:      "a deletion waits from when it is seen",
 			File:      "../facts_deadline.go",
 			Function:  "deletionDeadline",

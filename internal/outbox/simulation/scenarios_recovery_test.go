@@ -33,6 +33,17 @@ var recoveryScenarios = map[string]scenario{
 		wantTasks: 1,
 		wantCalls: map[wire.Operation][2]int{wire.SendMessage: {1, 1}},
 	},
+	"a 429 after the work is looked up at an agent that lists its tasks": {
+		agent: listsSomeTasks,
+		play: func(s *sim) {
+			s.failSends(1, sendLateRateLimit)
+			s.start("a")
+		},
+		wantBroken: promiseTruth, // until the lookup, the status has the message as refused
+		want:       []string{"Working/Working"},
+		wantTasks:  1,
+		wantCalls:  map[wire.Operation][2]int{wire.SendMessage: {1, 1}},
+	},
 	"a task without a history is found by its context": {
 		agent: func(agent *agentPlan) {
 			listsSomeTasks(agent)

@@ -178,6 +178,8 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 		return fmt.Errorf("%s is %s, and only failed jobs can be retried. %s", d.Name, d.Status.Phase, rerun)
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s was canceled, which is final. %s", d.Name, rerun)
+	case record.Read(d).HasPendingDone():
+		return fmt.Errorf("%s isn't retried, because it is being marked as done", d.Name)
 	case record.WorkOf(d) == record.WorkDone && !r.Force:
 		return r.explainMissingForce(d)
 	}

@@ -70,7 +70,8 @@ func TestRestartDelaysEachWaitingJobByOneLookup(t *testing.T) {
 
 	// While the watch lags, a finished send counts again, and a job can lose its place right after its lookup. That
 	// listing is then too old to show that its context is idle. This hits a few jobs, even in a short queue.
-	if limit := 3 + count/100; repeatedLookups > limit {
+	// A job that has had a 429 also repeats its lookup if it has waited since, in place of a ping.
+	if limit := 3 + count/100 + refusedJobs; repeatedLookups > limit {
 		t.Errorf("%d jobs repeated %d lookups; want at most %d", count, repeatedLookups, limit)
 	}
 

@@ -6,6 +6,9 @@ package manager
 import (
 	"context"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -70,12 +73,24 @@ func TestRemoteAgentShowsHowCallsFare(t *testing.T) {
 	t.Parallel()
 	shared := cluster.Space(t)
 	var failureStatus atomic.Int32
-	url := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
-		if status := failureStatus.Load(); status != 0 {
-			return harness.RPCResponse{Status: int(status)}
-		}
+	agent := harness.StartRPCAgent(t, func(call harness.RPCCall) harness.RPCResponse {
 		return respondWithTask(call, "t-1", v1alpha1.TaskStateWorking)
 	})
+
+	// The gateway also fails the pings, which would otherwise show the agent as healthy between two polls.
+	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(agent, "://")
+	}}
+	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if status := failureStatus.Load(); status != 0 {
+			w.WriteHeader(int(status))
+			return
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(gateway.Close)
+	url := gateway.URL
+
 	shared.StartManager()
 	shared.Create(shared.RemoteAgent(url).Endpoint(url).Build(), shared.Delegation("d").Build())
 	shared.AwaitAgentReason(harness.AgentName, v1alpha1.ConditionAuthenticated, v1alpha1.ReasonAsExpected)

@@ -270,6 +270,27 @@ func TestRefinementOfAConfidentialJobIsConfidential(t *testing.T) {
 	assert.Equal(t, "store of the refinement", s.Get("x-refine-1").Spec.Output.Store, v1alpha1.OutputBucket)
 }
 
+func TestJobThatReadsAConfidentialResultIsConfidential(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	source := s.Delegation("x").With(func(spec *v1alpha1.DelegationSpec) { spec.Output.Store = v1alpha1.OutputBucket }).Build()
+	source.Labels = map[string]string{"batch": "pay"}
+	s.Create(s.RemoteAgent("http://127.0.0.1:9").Build(), source)
+
+	for name, tc := range map[string]struct {
+		flags string
+		want  v1alpha1.OutputStore
+	}{
+		"artifact": {flags: "--from-artifact x", want: v1alpha1.OutputBucket},
+		"batch":    {flags: "--from-results batch=pay", want: v1alpha1.OutputBucket},
+		"chosen":   {flags: "--from-artifact x --store ConfigMap", want: v1alpha1.OutputConfigMap},
+	} {
+		requireOutput(t, s, "create "+name+" --agent "+source.Spec.AgentRef.Name+" --text Summarize "+tc.flags, exitSuccess, "created")
+
+		assert.Equal(t, "store with "+tc.flags, s.Get(name).Spec.Output.Store, tc.want)
+	}
+}
+
 // createFromStandardInput creates a job with --file -, and returns the only part of its message.
 func createFromStandardInput(t *testing.T, s *harness.Space, name, input string) v1alpha1.Part {
 	t.Helper()

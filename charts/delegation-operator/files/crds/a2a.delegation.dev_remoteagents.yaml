@@ -878,7 +878,8 @@ spec:
                       pollInterval is the initial time between polls of a task. The interval grows while nothing changes, but for a
                       running task normally only to 5s. A longer pollInterval is respected.
                       The default is 2s. Only if the field is unset, running tasks are also polled about twice a second while they are
-                      few and young, unless the agent streams or has recently responded with an error.
+                      few and young. That needs a declared requestsPerMinute, or an agent at a Service of the cluster or on loopback,
+                      and stops if the agent streams or has recently responded with an error.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:

@@ -1,0 +1,34 @@
+// Copyright The Delegation Operator Authors.
+// SPDX-License-Identifier: Apache-2.0
+
+package simulation
+
+import (
+	"time"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+)
+
+// confidentialScenarios create a job that may repeat the hidden result of another.
+var confidentialScenarios = map[string]func(*world){
+	"a job that reads a Bucket job stalls until it has a store":   stallsWithoutStore(withResultOf("pay")),
+	"a job that refines a Bucket job stalls until it has a store": stallsWithoutStore(refining("pay")),
+}
+
+func stallsWithoutStore(dependency option) func(*world) {
+	return func(w *world) {
+		a := w.setUp(traits{})
+		a.submitPayment()
+		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted) // the simulated bucket can't be read, so the result isn't in it
+		w.run(`kubectl patch delegation -n books pay -p '{"spec":{"output":{"store":"Bucket"}}}'`)
+
+		a.submit(books, script{Name: "report", Work: time.Second}, dependency)
+
+		w.mustAwait(books, "report", v1alpha1.ReasonInvalidSpec)
+		w.expectMessage(books, "report", "set its spec.output.store to Bucket")
+		a.expectArrivals(1)
+
+		w.run(`kubectl patch delegation -n books report -p '{"spec":{"output":{"store":"Bucket"}}}'`)
+		w.mustAwait(books, "report", v1alpha1.ReasonCompleted)
+	}
+}
