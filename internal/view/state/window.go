@@ -28,6 +28,6 @@ func WindowNote(job *v1alpha1.Delegation) string {
 	if end.IsZero() {
 		return ""
 	}
-	return "after the job's window ends at " + end.UTC().Format(time.DateTime+" MST") +
-		" (spec.notAfter), only a rejection is sent"
+	return "the job's window ends at " + end.UTC().Format(time.DateTime+" MST") +
+		" (spec.notAfter). Any later reply is refused, unless it is a rejection"
 }

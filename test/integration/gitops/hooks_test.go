@@ -32,7 +32,7 @@ func TestDocumentedJobIsAcceptedFromGit(t *testing.T) {
 	s.Shell("cd " + git.dir + "\n" + blocks(readFile(t, "docs/gitops.md"), "sh")[0])
 	s.Kubectl("apply", "--server-side", "--field-manager=kustomize-controller", "-f", git.dir)
 
-	s.AwaitPhase("pay-invoice-1042", v1alpha1.PhaseCompleted)
+	s.AwaitPhase("pay-invoice-1043", v1alpha1.PhaseCompleted)
 }
 
 func TestHelmRunsTheDocumentedHookOnceForEachVersion(t *testing.T) {
@@ -67,6 +67,25 @@ func TestHelmRunsTheDocumentedHookOnceForEachVersion(t *testing.T) {
 
 	must(t, release.run("uninstall", "shop"))
 	agent.RequireTasks("Write", "release-notes-1", "release-notes-2")
+}
+
+func TestUpgradeOfTheSameVersionKeepsTheTaskOfItsHelmHook(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{})
+	s.StartManager()
+	s.Create(s.RemoteAgent(agent.URL).Named("writer").Build())
+	release := newHelmRelease(t, s, strings.Replace(documentedHook(t, "helm.sh/hook"), "Write the", "Write hold the", 1))
+	must(t, release.upgradeTo("1"))
+	first := s.AwaitPhase("release-notes-1", v1alpha1.PhaseWorking)
+
+	must(t, release.run("upgrade", "shop", release.chart, "--wait"))
+	agent.Release("Write")
+
+	s.Await(first.Name, "to complete anew", func(d *v1alpha1.Delegation) bool {
+		return d.UID != first.UID && d.Status.Phase == v1alpha1.PhaseCompleted
+	})
+	agent.RequireTasks("Write", "release-notes-1")
 }
 
 // retrySyncWithHook merges a hook whose job fails, so that Argo CD retries the sync and creates the hook again.
