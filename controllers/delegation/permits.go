@@ -217,7 +217,7 @@ func (rc *reconciliation) withWritePermit(ctx context.Context, write func() erro
 func (rc *reconciliation) withSpareSlot(ctx context.Context, call func(context.Context)) {
 	acquired := rc.permits.trySlot(&rc.agent, flowcontrol.Slot{Class: flowcontrol.ShortCall, Priority: fair.ForPoll})
 	defer rc.permits.budgets.ReleaseSlot(rc.name)
-	if !acquired || rc.rateLimit().RemainingPause(rc.name.Name) > 0 {
+	if !acquired || rc.rateLimit().RemainingPause() > 0 {
 		return
 	}
 

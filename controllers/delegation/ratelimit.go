@@ -32,7 +32,7 @@ func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority
 		return nil
 	}
 
-	if pause := caller.RemainingPause(rc.name.Name); pause > 0 && priority != fair.ForCancel {
+	if pause := caller.RemainingPause(); pause > 0 && priority != fair.ForCancel {
 		return rc.waitOutPause(r.Clock.Now().Add(pause), until)
 	}
 

@@ -133,7 +133,7 @@ func subscribe(ctx context.Context, task Task, onEvent func()) wire.Result {
 	if err := caller.Acquire(ctx, fair.ForPoll); err != nil {
 		return wire.Result{Outcome: wire.NotSent}
 	}
-	if caller.RemainingPause(task.Name.Name) > 0 {
+	if caller.RemainingPause() > 0 {
 		return wire.Result{Outcome: wire.NotSent} // the stream is reopened after a backoff
 	}
 

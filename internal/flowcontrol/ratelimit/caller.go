@@ -126,10 +126,9 @@ func (c *Caller) Pause(retryAfter time.Duration) {
 	}
 }
 
-// RemainingPause returns how long the Caller should begin no call, or zero if its namespace isn't paused. name
-// identifies its Delegation, because a pause ends at a different time for each.
+// RemainingPause returns how long the Caller should begin no call, or zero if its namespace isn't paused.
 //
 // The Limiter doesn't enforce a pause, so that a call in progress can finish and free its slot.
-func (c *Caller) RemainingPause(name string) time.Duration {
-	return c.limiter.remainingPause(c.namespace, name)
+func (c *Caller) RemainingPause() time.Duration {
+	return c.limiter.remainingPause(c.namespace)
 }

@@ -13,11 +13,9 @@ package ratelimit
 
 import (
 	"cmp"
-	"fmt"
 	"sync"
 	"time"
 
-	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/fair"
 )
 
@@ -32,9 +30,6 @@ const (
 	defaultPause = 2 * time.Second
 	// maxPause keeps one refused message from holding up its namespace for long.
 	maxPause = time.Minute
-	// maxUnstaggeredPause is the longest pause that ends for all callers at once. Those that then get a 429 back off
-	// for longer than such a pause, which spreads them out and leaves more of the limit to the others.
-	maxUnstaggeredPause = 10 * time.Second
 )
 
 // Limiter is the rate limiter of one agent. It serves waiting callers by priority, and within a priority round-robin by
@@ -47,8 +42,8 @@ type Limiter struct {
 	declared rate
 	// hidden is what the responses suggest if no limit is declared.
 	hidden hiddenLimit
-	// pauses has the latest pause of each namespace.
-	pauses map[string]pause
+	// pauses has the end of each namespace's latest pause, in which it begins no call.
+	pauses map[string]time.Time
 }
 
 // rate is a number of requests per minute. Zero means no limit.
@@ -72,13 +67,6 @@ func (r rate) cooldown() time.Duration {
 	return time.Duration(r.burst()) * interval
 }
 
-// pause is the time after a 429 in which a namespace begins no call.
-type pause struct {
-	end time.Time
-	// length is that of the longest delay that has started or extended the pause.
-	length time.Duration
-}
-
 // token is the permit for one request.
 type token struct {
 	// expiry returns the token to the Limiter. It is nil until the token is granted, and if there is no limit.
@@ -87,7 +75,7 @@ type token struct {
 
 // NewLimiter returns a Limiter for the given number of requests per minute. Zero means no limit.
 func NewLimiter(perMinute int) *Limiter {
-	l := &Limiter{pauses: map[string]pause{}}
+	l := &Limiter{pauses: map[string]time.Time{}}
 	l.SetLimit(perMinute)
 	l.CountForeignRequest() // the previous leader may have just made one
 
@@ -201,36 +189,18 @@ func (l *Limiter) pause(namespace string, length time.Duration) {
 	now := time.Now()
 	l.hidden.beginRecovery(now)
 
-	next := pause{end: now.Add(length), length: length}
-	if current := l.pauses[namespace]; current.end.After(now) {
-		next.length = max(length, current.length)
-		if current.end.After(next.end) {
-			next.end = current.end
-		}
+	if end := now.Add(length); end.After(l.pauses[namespace]) {
+		l.pauses[namespace] = end
 	}
-
-	l.pauses[namespace] = next
 }
 
-func (l *Limiter) remainingPause(namespace, name string) time.Duration {
+func (l *Limiter) remainingPause(namespace string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	p := l.pauses[namespace]
-	if time.Since(p.end) > p.length {
+	remaining := max(time.Until(l.pauses[namespace]), 0)
+	if remaining == 0 {
 		delete(l.pauses, namespace)
 	}
-
-	return max(time.Until(p.endFor(name)), 0)
-}
-
-// endFor lets the callers resume one after the other, within a fifth of the pause's length. If all began at once, their
-// reads would use up a limit per minute before any of them got to its message.
-func (p pause) endFor(name string) time.Time {
-	if p.length <= maxUnstaggeredPause {
-		return p.end
-	}
-
-	stagger := backoff.Jitter(p.length, fmt.Sprint(name, p.end.UnixNano())) - p.length*9/10
-	return p.end.Add(stagger)
+	return remaining
 }

@@ -140,8 +140,8 @@ func TestPauseFollowsRetryAfter(t *testing.T) {
 				limiter.NewCaller("books").Pause(tc.retryAfter)
 				limiter.NewCaller("books").Pause(time.Second) // doesn't shorten the pause
 
-				if got := limiter.NewCaller("books").RemainingPause("pay"); got < tc.want || got > tc.want*6/5 {
-					t.Errorf("RemainingPause() = %s, want %s plus up to a fifth", got, tc.want)
+				if got := limiter.NewCaller("books").RemainingPause(); got != tc.want {
+					t.Errorf("RemainingPause() = %s, want %s", got, tc.want)
 				}
 			})
 		})
