@@ -88,6 +88,21 @@ func TestUpgradeOfTheSameVersionKeepsTheTaskOfItsHelmHook(t *testing.T) {
 	agent.RequireTasks("Write", "release-notes-1")
 }
 
+func TestReleaseWithAHookWithoutAnIDRollsBackAndUninstallsOnlyWithoutHooks(t *testing.T) {
+	t.Parallel()
+	withoutID := strings.NewReplacer("messageId:", "# messageId:", "post-rollback", "pre-rollback,pre-delete")
+	release := newHelmRelease(t, cluster.Space(t), withoutID.Replace(documentedHook(t, "helm.sh/hook")))
+	must(t, release.upgradeTo("1", "--no-hooks"))
+	must(t, release.upgradeTo("2", "--no-hooks"))
+
+	for _, command := range [][]string{{"rollback", "shop", "1"}, {"uninstall", "shop"}} {
+		if err := release.run(command...); err == nil || !strings.Contains(err.Error(), "spec.messageId") {
+			t.Errorf("helm %s ended with %v; want the hook refused", command[0], err)
+		}
+		must(t, release.run(append(command, "--no-hooks")...))
+	}
+}
+
 // retrySyncWithHook merges a hook whose job fails, so that Argo CD retries the sync and creates the hook again.
 func retrySyncWithHook(tm *team) {
 	hook := &v1alpha1.Delegation{}
@@ -133,11 +148,11 @@ func newHelmRelease(t *testing.T, s *harness.Space, template string) *helmReleas
 	return &helmRelease{t: t, space: s, chart: chart}
 }
 
-func (r *helmRelease) upgradeTo(version string) error {
+func (r *helmRelease) upgradeTo(version string, flags ...string) error {
 	metadata := fmt.Appendf(nil, "{apiVersion: v2, name: shop, version: 0.1.0, appVersion: %q}", version)
 	must(r.t, os.WriteFile(filepath.Join(r.chart, "Chart.yaml"), metadata, 0o600))
 
-	return r.run("upgrade", "--install", "shop", r.chart)
+	return r.run(append([]string{"upgrade", "--install", "shop", r.chart}, flags...)...)
 }
 
 func (r *helmRelease) run(args ...string) error {
