@@ -88,6 +88,7 @@ func testUpgrade(t *testing.T, commit string) {
 		assert.Equal(t, "the runs", len(s.Runs()["nightly"]), 1)
 		assert.Equal(t, "the ledger", upgraded.payer.entry("nightly"), ledgerEntry{Starts: 1, Payments: 1})
 		assert.Equal(t, "safeToRepeat", schedule.Spec.Template.Spec.SafeToRepeat, true)
+		assert.Equal(t, "the store", schedule.Spec.Template.Spec.Output.Store, v1alpha1.OutputConfigMap)
 	})
 
 	upgraded.each("a manifest still applies", unfinishedStories, func(p *player) {
