@@ -132,7 +132,7 @@ func (c BucketConfig) loadCredentials() (*credentials.Credentials, []byte, error
 }
 
 // podCredentials returns the keys in the environment, or else the pod's cloud identity. It uses no chain of providers,
-// because minio-go's drops their errors, and goes on anonymously.
+// because minio-go's drops their errors, and continues anonymously.
 func podCredentials() *credentials.Credentials {
 	if keys, _ := new(credentials.EnvAWS).Retrieve(); keys.AccessKeyID != "" {
 		return credentials.NewEnvAWS()
