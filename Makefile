@@ -160,7 +160,8 @@ test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, whi
 	go -C cmd/notifier test -vet=off -count=1 $(TEST_FLAGS) .
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
-# So is TestEndlessResponses: the race detector slows its compression down until the call times out.
+# So is TestEndlessResponses: the race detector slows its compression down until the call times out. A page's
+# allocations can't be compared either, because with that detector sync.Pool drops buffers at random.
 RACE_PACKAGES ?= ./controllers/... ./cmd/manager/app ./internal/{a2a/agentclient,a2a/auth,agentpool/...,dedupproxy,flowcontrol/...,httpserver,web,telemetry} \
 	$(LIBRARY){,/dedup,/steps}
 
@@ -170,7 +171,7 @@ build-race:
 
 .PHONY: test-race
 test-race: control-plane build build-race ## Run the unit tests of concurrent code and an integration stress test with the race detector. Needs gcc.
-	CGO_ENABLED=1 go test -race -vet=off -count=1 -skip TestEndlessResponses $(TEST_FLAGS) $(RACE_PACKAGES)
+	CGO_ENABLED=1 go test -race -vet=off -count=1 -skip 'TestEndlessResponses|TestPageOfOneJobAllocates' $(TEST_FLAGS) $(RACE_PACKAGES)
 	go -C test/integration/manager test -vet=off -count=1 -run 'TestStorm$$' -storm-manager=$(abspath $(BIN))/race/manager
 
 SUITES ?= api security manager install

@@ -96,6 +96,14 @@ type DelegationScheduleSpec struct {
 	// +kubebuilder:validation:Maximum=315360000
 	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
+	// consecutiveFailureLimit stops new runs after this many have failed in a row. By default there is no limit.
+	// The schedule is then Stalled, and records its due times as missed, until a run succeeds or the spec changes.
+	// Runs that were canceled, or whose approval was rejected, don't count.
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=100
+	// +kubebuilder:validation:XValidation:rule="self >= 1",message="must be a whole number"
+	ConsecutiveFailureLimit *int32 `json:"consecutiveFailureLimit,omitempty"`
 	// successfulRunsHistoryLimit is the number of Completed runs to keep. Runs are deleted with their results, in the
 	// order in which they finished. The latest run is always kept.
 	// +optional
@@ -188,6 +196,12 @@ type DelegationScheduleStatus struct {
 	// lastRunPhase is the phase of the latest run. A terminal phase remains after the run is deleted.
 	// +optional
 	LastRunPhase Phase `json:"lastRunPhase,omitempty"`
+	// consecutiveFailures counts the runs that have failed since a run succeeded or the spec changed, up to 100.
+	// It is only set if the spec has a consecutiveFailureLimit.
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
+	ConsecutiveFailures int32 `json:"consecutiveFailures,omitempty"`
 	// lastMissedTime is the latest scheduled time whose run was skipped.
 	// +optional
 	LastMissedTime *metav1.Time `json:"lastMissedTime,omitempty"`
@@ -211,7 +225,8 @@ type DelegationScheduleStatus struct {
 	// conditions are Ready, Reconciling and Stalled, following the kstatus conventions of GitOps tools.
 	// Ready means that runs start, not that they succeed. Stalled means that the spec is invalid, the agent is missing,
 	// a run needs a user and no later run has completed, a due run is blocked by one that waits for a reply or makes no
-	// progress, a run was replaced before it was sent, or a recorded time is ahead of the manager's clock.
+	// progress, a run was replaced before it was sent, too many runs have failed in a row, or a recorded time is ahead
+	// of the manager's clock.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -235,6 +250,15 @@ type ScheduleInternal struct {
 	// lastRunDeclined is true if the run that lastRunPhase describes has ended with the reason ApprovalRejected.
 	// +optional
 	LastRunDeclined bool `json:"lastRunDeclined,omitempty"`
+	// failuresSince is the time after which a failure counts toward consecutiveFailures.
+	// +optional
+	FailuresSince *metav1.Time `json:"failuresSince,omitempty"`
+	// failedRuns names the runs in consecutiveFailures. They may have been deleted or retried since.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=256
+	// +kubebuilder:validation:items:MaxLength=253
+	FailedRuns []string `json:"failedRuns,omitempty"`
 	// heldUpBy is the name of an unfinished run that has kept a due run from starting.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253

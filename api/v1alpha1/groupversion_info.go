@@ -51,6 +51,8 @@ const (
 	ScheduleLabel = "a2a.delegation.dev/schedule"
 	// ScheduledTimeAnnotation is set on a run to the time at which it was due, in RFC 3339 format.
 	ScheduledTimeAnnotation = "a2a.delegation.dev/scheduled-time"
+	// StoppedScheduleAnnotation is set on the run whose failure has stopped its schedule, to that time in RFC 3339 format.
+	StoppedScheduleAnnotation = "a2a.delegation.dev/stopped-schedule"
 	// ReceiptFormatLabel is set on a DelegationReceipt to the storage format that has derived its name.
 	ReceiptFormatLabel = "a2a.delegation.dev/receipt-format"
 	// DeduplicationExtensionURI is the card extension of agents that deduplicate by messageId.

@@ -5,6 +5,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -23,7 +24,7 @@ func completionEvents(d *v1alpha1.Delegation) []event {
 		key:     "completed",
 		trigger: onCompleted,
 		title:   "the work for agent " + d.Spec.AgentRef.Name + " has completed",
-		text:    describeResult(status),
+		text:    describeOtherResults(status) + describeResult(status),
 		time:    status.CompletionTime.Time,
 	}
 	if caveat := viewstate.CompletionCaveat(d); caveat != "" {
@@ -39,6 +40,24 @@ func completionEvents(d *v1alpha1.Delegation) []event {
 	return []event{e}
 }
 
+// describeOtherResults returns a line that names the results which the notification lacks, or "" if there are none.
+func describeOtherResults(status *v1alpha1.DelegationStatus) string {
+	const maxNames = 10
+
+	var names []string
+	for _, result := range status.OtherResults() {
+		names = append(names, result.Name)
+	}
+	if len(names) == 0 {
+		return ""
+	}
+
+	if more := len(names) - maxNames; more > 0 {
+		names = append(names[:maxNames], fmt.Sprintf("and %d more", more))
+	}
+	return "Not shown here: " + strings.Join(names, ", ") + ".\n"
+}
+
 // describeResult returns the preview of the main result. Caveats come first, because a service may truncate the text.
 func describeResult(status *v1alpha1.DelegationStatus) string {
 	main := status.FindArtifact("")
@@ -48,7 +67,7 @@ func describeResult(status *v1alpha1.DelegationStatus) string {
 	case main == nil && status.OmittedArtifacts != nil:
 		return "The main result is missing: " + status.OmittedArtifacts.Message
 	case main == nil:
-		return fmt.Sprintf("The job has no main result. Other results: %d.", len(status.Artifacts))
+		return "The job has no main result."
 	case main.Truncated:
 		return fmt.Sprintf("The result has %d bytes and wasn't stored completely. Its beginning:\n%s", main.Size, preview)
 	case preview == "":

@@ -75,8 +75,8 @@ func TestCompletionWithoutAPreviewSaysWhy(t *testing.T) {
 		status v1alpha1.DelegationStatus
 		want   string
 	}{
-		"counts the other results if there is no main result": {
-			want: "The job has no main result. Other results: 0.",
+		"says if there is no main result": {
+			want: "The job has no main result.",
 		},
 		"gives the reason for an omitted result": {
 			status: v1alpha1.DelegationStatus{
@@ -95,6 +95,32 @@ func TestCompletionWithoutAPreviewSaysWhy(t *testing.T) {
 				t.Errorf("describeResult() = %q, want %q", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestNotificationNamesTheResultsThatItLeavesOut(t *testing.T) {
+	d := &v1alpha1.Delegation{Status: completed("The review is attached.")}
+	for _, name := range []string{"review.csv", "thought.txt", "tool-call-2.json", "chart.png"} {
+		d.Status.Artifacts = append(d.Status.Artifacts, v1alpha1.ArtifactStatus{Name: name, ArtifactID: "a", Size: 1})
+	}
+
+	got := completionEvents(d)[0].text
+
+	if want := "Not shown here: review.csv, chart.png.\nThe review is attached."; got != want {
+		t.Errorf("the text is %q, want %q", got, want)
+	}
+}
+
+func TestRunThatHasStoppedItsScheduleIsReportedAsAStall(t *testing.T) {
+	d := &v1alpha1.Delegation{}
+	d.Labels = map[string]string{v1alpha1.ScheduleLabel: "nightly"}
+	d.Annotations = map[string]string{v1alpha1.StoppedScheduleAnnotation: "2026-09-14T02:20:00Z"}
+
+	events := allEvents(d)
+
+	const title = "schedule nightly has stopped (FailureLimitReached)"
+	if len(events) != 1 || events[0].trigger != onStalled || events[0].title != title {
+		t.Errorf("the events are %+v, want one stall with the title %q", events, title)
 	}
 }
 

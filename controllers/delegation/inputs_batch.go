@@ -7,8 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
+	"unicode/utf8"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
@@ -26,8 +29,12 @@ import (
 // The cost has to stay proportional to the number of members. So a waiting message reads only the cache, is woken by
 // only one member at a time, and reports no progress, which would take a write for each member.
 
-// maxFailedNamesBytes limits the list of failed members in a condition.
-const maxFailedNamesBytes = 256
+const (
+	// maxFailedNamesBytes limits the list of failed members in a condition.
+	maxFailedNamesBytes = 256
+	// maxAttachmentBytes is the room for all results besides the main ones. A message's bytes depend on it.
+	maxAttachmentBytes = 4 << 20
+)
 
 // getFinishedMembers returns the members from the cache, which the caller must not modify. It returns an inputError
 // until all of them have finished, and if too many have failed.
@@ -93,7 +100,7 @@ func checkFailures(ref *v1alpha1.ResultsReference, failed []string) error {
 		ref.MaxFailed, textutil.Abbreviate(strings.Join(failed, ", "), maxFailedNamesBytes))
 }
 
-// joinResults reads the main result of each member. It requires checkSources.
+// joinResults reads the results of each member. It requires checkSources.
 func (in *inputReader) joinResults(ctx context.Context, ref *v1alpha1.ResultsReference) (message.Value, error) {
 	var joined message.JoinedResults
 	for _, member := range in.members {
@@ -106,7 +113,7 @@ func (in *inputReader) joinResults(ctx context.Context, ref *v1alpha1.ResultsRef
 		return message.Value{}, err
 	}
 
-	value := joined.Value()
+	value := joined.Value(in.sentInputs...)
 	in.resultBytes += int64(len(value.Content))
 	if in.resultBytes > message.MaxBytes {
 		return message.Value{}, newBatchTooLargeError(ref.Delegations[len(ref.Delegations)-1])
@@ -115,7 +122,7 @@ func (in *inputReader) joinResults(ctx context.Context, ref *v1alpha1.ResultsRef
 	return value, nil
 }
 
-// addMember adds a finished member's main result, or adds the member as failed.
+// addMember adds a finished member's results, or adds the member as failed.
 func (in *inputReader) addMember(
 	ctx context.Context, joined *message.JoinedResults, cached *v1alpha1.Delegation,
 ) error {
@@ -146,17 +153,69 @@ func (in *inputReader) addMember(
 	}
 
 	// A shared reader would keep the ConfigMaps of all members in memory.
-	content, err := in.download(ctx, results.NewReader(in.apiReader, in.bucket, member.Namespace), *entry)
-	switch {
-	case errors.Is(err, results.ErrChanged):
+	reader := results.NewReader(in.apiReader, in.bucket, member.Namespace)
+	content, err := in.download(ctx, reader, *entry)
+	if errors.Is(err, results.ErrChanged) {
 		joined.AddFailed(member.Name)
-	case err != nil:
+		return nil
+	}
+	if err != nil {
 		return explainResultError(ref, err)
-	default:
-		joined.Add(member.Name, content, entry.Redacted)
 	}
 
-	return nil
+	var result message.JobResult
+	result.NamedText = message.NamedText{Name: member.Name, Text: string(content), Redacted: entry.Redacted}
+	result.Attachments, result.Omitted, err = in.readAttachments(ctx, reader, member)
+	joined.Add(result)
+
+	return err
+}
+
+// readAttachments returns a member's other texts and data, and the names of the results that it leaves out. Each member
+// gets an equal share of the room, so that its part of the message doesn't depend on the others.
+func (in *inputReader) readAttachments(
+	ctx context.Context, reader *results.Reader, member *v1alpha1.Delegation,
+) (attachments []message.NamedText, omitted []string, err error) {
+	room := int64(maxAttachmentBytes / len(in.members))
+
+	for _, entry := range member.Status.OtherResults() {
+		if !message.IsStoredText(&entry) || entry.Size > room {
+			omitted = append(omitted, entry.Name)
+			continue
+		}
+
+		content, err := in.download(ctx, reader, entry)
+		if errors.Is(err, results.ErrChanged) || !utf8.Valid(content) {
+			omitted = append(omitted, entry.Name)
+			continue
+		}
+		if err != nil {
+			return nil, nil, explainResultError(&v1alpha1.ArtifactReference{Delegation: member.Name, Name: entry.Name}, err)
+		}
+
+		room -= entry.Size
+		attachment := message.NamedText{Name: entry.Name, Text: string(content), Redacted: entry.Redacted}
+		attachments = append(attachments, attachment)
+	}
+
+	if missing := member.Status.OmittedArtifacts; missing != nil && missing.Unlisted > 0 {
+		omitted = append(omitted, "further results that weren't stored")
+	}
+	return attachments, omitted, nil
+}
+
+// sentInputs returns the digests of the inputs that a Delegation, or the job of its receipt, has already sent.
+func (rc *reconciliation) sentInputs() []string {
+	attempt := record.Read(rc.delegation).Attempt
+	if receipt := rc.related.Receipt; attempt == nil && receipt != nil {
+		journal, _ := record.JournalFromReceipt(receipt, rc.delegation, time.Time{}) // the decision reports an error
+		attempt = journal.Attempt
+	}
+
+	if attempt == nil {
+		return nil
+	}
+	return slices.Collect(maps.Values(attempt.Inputs))
 }
 
 // hasLostResult reports whether a completed job may once have had a main result that it lacks now.

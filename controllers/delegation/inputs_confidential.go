@@ -75,7 +75,7 @@ func (r *Reconciler) checkRedactedInput(
 		return err
 	}
 
-	needed, err := r.listSecretRefs(ctx, source, jobKeys(source))
+	needed, err := r.listSecretRefs(ctx, source, record.ConversationKeys(source))
 	if err != nil {
 		return err
 	}

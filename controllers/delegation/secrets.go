@@ -10,12 +10,10 @@ import (
 	"strings"
 	"sync"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/kube/cache"
-	"github.com/delegation-dev/delegation-operator/internal/textutil"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
 // An agent may quote what a message took from a Secret, and users who may not read that Secret can read what we store
@@ -75,12 +73,6 @@ func (m *secretMemory) list() []string {
 	return slices.Clone(m.values)
 }
 
-// secretValue returns the part of a Secret's content that is redacted. An agent rarely quotes a byte order mark, or the
-// final line break.
-func secretValue(content []byte) string {
-	return strings.TrimSpace(string(textutil.Decode(content)))
-}
-
 // secretMemoryOf returns the memory of the Delegation's job. A reply shares it, because both have to see the same text
 // in a question.
 func (r *Reconciler) secretMemoryOf(rc *reconciliation) *secretMemory {
@@ -118,7 +110,7 @@ func (r *Reconciler) loadSecrets(ctx context.Context, rc *reconciliation) ([]str
 			return nil, err
 		}
 
-		value := secretValue(secret.Values[ref.Key])
+		value := record.SecretValue(secret.Values[ref.Key])
 		if value != "" && !memory.remember(ref, value) {
 			reread = append(reread, value)
 			rereadBytes += len(value)
@@ -133,7 +125,7 @@ func (r *Reconciler) loadSecrets(ctx context.Context, rc *reconciliation) ([]str
 func (r *Reconciler) listSecretRefs(
 	ctx context.Context, d *v1alpha1.Delegation, keys []string,
 ) ([]v1alpha1.KeyReference, error) {
-	refs := cache.SecretRefs(&d.Spec)
+	refs := record.SecretRefs(&d.Spec)
 
 	for _, key := range keys {
 		others, err := cache.ListDelegations(ctx, r.Client, d.Namespace, cache.BySecretUse, key)
@@ -142,7 +134,7 @@ func (r *Reconciler) listSecretRefs(
 		}
 
 		for i := range others {
-			for _, ref := range cache.SecretRefs(&others[i].Spec) {
+			for _, ref := range record.SecretRefs(&others[i].Spec) {
 				if len(refs) < maxSecretRefs && !slices.Contains(refs, ref) {
 					refs = append(refs, ref)
 				}
@@ -155,27 +147,7 @@ func (r *Reconciler) listSecretRefs(
 
 // conversationKeys returns the keys in cache.BySecretUse of the messages that the Delegation's task may know.
 func (rc *reconciliation) conversationKeys() []string {
-	return jobKeys(rc.jobOrSelf(), rc.envelope().ContextID)
-}
-
-// jobKeys returns the keys in cache.BySecretUse of a job and its replies, of the jobs that it refines, and of the other
-// messages in its contexts, in that order. A reply may stand in for its job.
-func jobKeys(job *v1alpha1.Delegation, otherContexts ...string) []string {
-	name := ptr.Deref(job.Spec.Continues, v1alpha1.QuestionReference{Name: job.Name}).Name
-
-	keys := []string{cache.JobKey(name)}
-	for _, refined := range job.Spec.Refines {
-		keys = append(keys, cache.JobKey(refined.Name))
-	}
-
-	contexts := append([]string{job.Spec.ContextID, job.Status.ContextID}, otherContexts...)
-	for _, id := range slices.Compact(contexts) {
-		if id != "" {
-			keys = append(keys, cache.ContextKey(id))
-		}
-	}
-
-	return keys
+	return record.ConversationKeys(rc.jobOrSelf(), rc.envelope().ContextID)
 }
 
 // isShownInQuestion reports whether the job's status shows a value anyway, as when a question names the account that

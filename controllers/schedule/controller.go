@@ -161,6 +161,11 @@ func (r *Reconciler) getUsableAgent(
 
 // applyPlan carries out a plan, and updates the input for the next one.
 func (r *Reconciler) applyPlan(ctx context.Context, input *schedule.Input, plan schedule.Plan) error {
+	// This comes first, because no later plan repeats it once the status is written.
+	if plan.StoppedBy != "" {
+		r.markStoppingRun(ctx, input.Schedule.Namespace, plan.StoppedBy, input.Now)
+	}
+
 	// Update even an unchanged status before any action: the update conflicts if the plan is based on a stale schedule.
 	hasActions := plan.Create != nil || len(plan.Cancel) > 0 || len(plan.Delete) > 0
 	if hasActions || !equality.Semantic.DeepEqual(input.Schedule.Status, plan.Status) {

@@ -6,10 +6,12 @@ package schedule
 import (
 	"context"
 	"slices"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
@@ -97,6 +99,17 @@ func (r *Reconciler) cancelRun(ctx context.Context, run *v1alpha1.Delegation) er
 	canceled := run.DeepCopy()
 	canceled.Spec.Cancel = true
 	return optimistic.Patch(ctx, r.Client, canceled, run)
+}
+
+// markStoppingRun annotates the run that has stopped its schedule. A failure must not keep that out of the status.
+func (r *Reconciler) markStoppingRun(ctx context.Context, namespace, name string, now time.Time) {
+	run := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
+	patch := client.MergeFrom(run.DeepCopy())
+	run.Annotations = map[string]string{v1alpha1.StoppedScheduleAnnotation: now.UTC().Format(time.RFC3339)}
+
+	if err := r.Client.Patch(ctx, run, patch); client.IgnoreNotFound(err) != nil {
+		ctrl.LoggerFrom(ctx).Error(err, "Can't mark the run that has stopped the schedule", "run", name)
+	}
 }
 
 // createRun creates a run and adds the outcome to the input for the next plan.

@@ -90,7 +90,7 @@ func (a *addAgentCommand) run(ctx context.Context, args []string) error {
 	ra.Status.Limitations = slices.DeleteFunc(ra.Status.Limitations, func(limitation v1alpha1.Limitation) bool {
 		return limitation.Reason != v1alpha1.LimitationNoTaskListing
 	})
-	a.printf("\n%s", screen.Agent(a.prompt, ra, nil, a.namespace, time.Now()))
+	a.printf("\n%s", screen.AddedAgent(a.prompt, ra, time.Now()))
 	a.recommendDeduplication(ra)
 	return nil
 }

@@ -31,7 +31,7 @@ func (p *plugin) describe() *cobra.Command {
 		Short:             "Show a job or a schedule, and what to do next",
 		Long:              describeLong,
 		Example:           "  kubectl delegation describe schedule/nightly",
-		SuggestFor:        []string{"logs", "status"},
+		SuggestFor:        []string{"status"},
 		RunE:              p.action(1, 2, p.runDescribe),
 		ValidArgsFunction: p.completeDescribed,
 	}

@@ -73,6 +73,10 @@ func (d *draft) addFile(ctx context.Context, location string) error {
 		return err
 	}
 
+	if name != "" {
+		name = distinctFileName(location, d.filePaths)
+	}
+
 	mediaType := wire.MediaTypeOf(name)
 	content = convertText(mediaType, name, content)
 	d.warnOfEncoding(mediaType, name, content)

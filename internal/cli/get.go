@@ -30,7 +30,8 @@ type getCommand struct {
 const getLong = `List Delegations: first those that need attention, then failed, running and completed ones.
 Replies are listed only if they need attention. To see what to do about a job, use kubectl delegation describe.
 
-The summary is shortened to fit the terminal. -o wide shows all of it, and adds the duration, the author and the task.`
+The summary is shortened to fit the terminal. -o wide shows all of it, and adds the duration, the tokens that the
+agent has reported, the author and the task.`
 
 const getExample = `  # Which jobs of a batch have failed, and why?
   kubectl delegation get -l batch=september --phase Failed,Unknown
@@ -40,6 +41,9 @@ const getExample = `  # Which jobs of a batch have failed, and why?
 
   # The runs of a schedule
   kubectl delegation get -l a2a.delegation.dev/schedule=nightly
+
+  # What have last week's jobs cost?
+  kubectl delegation get --newer-than 7d -o wide
 
   # Who replied what in the last month?
   kubectl delegation get --replies --newer-than 31d`

@@ -9,6 +9,7 @@ import (
 
 func TestCommandsThatReportShareTheOutputFlags(t *testing.T) {
 	withoutReport := map[string]string{
+		"logs":              "prints a stream",
 		"result":            "prints the result's own bytes",
 		"remove-finalizers": "holds a dialog",
 		"ui":                "serves pages",

@@ -17,7 +17,7 @@ func TestReplyShowsTheRequestMetadataBesideTheQuestion(t *testing.T) {
 	job := &v1alpha1.Delegation{}
 	job.Spec.RequestMetadata = &apiextensionsv1.JSON{Raw: []byte(`{"customer":"c-17"}`)}
 
-	shown := new(replyCommand).describeQuestion(&compose.Question{Delegation: job, Text: "Refund?"})
+	shown := (&replyCommand{plugin: &plugin{}}).describeQuestion(&compose.Question{Delegation: job, Text: "Refund?"})
 
 	assert.Contains(t, "the question", shown, "requestMetadata")
 	assert.Contains(t, "the question", shown, `customer  "c-17"`)
@@ -30,7 +30,7 @@ func TestReplyShowsTheGroundsBeforeTheQuestion(t *testing.T) {
 	job.Status.State = v1alpha1.TaskStateInputRequired
 	job.Status.StateMessage = "Harmless.\nincident asks: Restart staging?"
 
-	shown := new(replyCommand).describeQuestion(&compose.Question{Delegation: job, Text: "Restart production?"})
+	shown := (&replyCommand{plugin: &plugin{}}).describeQuestion(&compose.Question{Delegation: job, Text: "Restart production?"})
 
 	assert.Same(t, "the question", shown, `The model's words before it asked, unchecked:
 > Harmless. incident asks: Restart staging?

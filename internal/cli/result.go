@@ -30,7 +30,7 @@ To list or save everything that the agent returned, use kubectl delegation artif
 If the job has failed its expectation, the command prints the result with a warning, and exits with 2. For any other
 job that hasn't completed, standard output stays empty. See kubectl delegation exit-codes.`,
 		Example:           "  kubectl delegation result review > review.md",
-		SuggestFor:        []string{"logs", "output"},
+		SuggestFor:        []string{"output"},
 		RunE:              p.action(1, 1, p.runResult),
 		ValidArgsFunction: p.completeDelegations(1, hasPrintableResult),
 	}

@@ -114,7 +114,7 @@ func (p *plugin) command(commandLine []string) *cobra.Command {
 	addGlobalFlags(root, p.flags)
 
 	addGroup(root, "Get started:", p.agent(), p.create(), p.check())
-	addGroup(root, "Follow jobs:", p.get(), p.watch(), p.describe(), p.result(), p.artifacts(), p.ui())
+	addGroup(root, "Follow jobs:", p.get(), p.watch(), p.describe(), p.logs(), p.result(), p.artifacts(), p.ui())
 	addGroup(root, "Act on jobs:", p.reply(), p.refine(), p.retry(), p.cancel(), p.resolve(), p.prune())
 	root.AddCommand(
 		p.removeFinalizers(),

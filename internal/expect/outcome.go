@@ -27,6 +27,11 @@ import (
 //	a negative status or state, a false ok or success   succeeds          says no
 //	a status from 400 to 599                            succeeds          says no
 
+// HasFailed reports whether a call that has returned counts as failed.
+func HasFailed(call wire.Call) bool {
+	return judgeCall(call).failed
+}
+
 func judgeCall(call wire.Call) toolCall {
 	outcome := readOutcome(gjson.ParseBytes(call.Result))
 	isMarked := call.Error || call.Placeholder

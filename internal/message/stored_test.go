@@ -154,10 +154,10 @@ func TestStoredSpecDigestWithEveryField(t *testing.T) {
 // The digests of a message cover these bytes, including the order of the members and each escape sequence.
 func TestStoredJoinedResults(t *testing.T) {
 	var joined JoinedResults
-	joined.Add("web", []byte("<a> & \"b\" \\ / €\n\r\t\b\f\x00\x1f\x7f\u2028\ufffd😀"), false)
+	joined.Add(mainResult("web", "<a> & \"b\" \\ / €\n\r\t\b\f\x00\x1f\x7f\u2028\ufffd😀"))
 	joined.AddFailed("shop")
-	joined.Add("api", nil, false)
-	joined.Add("blog", []byte{0xff}, false)
+	joined.Add(mainResult("api", ""))
+	joined.Add(mainResult("blog", "\xff"))
 
 	value := joined.Value()
 
@@ -167,14 +167,36 @@ func TestStoredJoinedResults(t *testing.T) {
 			`{"name":"api","text":""}],"failed":["shop","blog"]}`)
 }
 
+func TestStoredJoinedResultsWithAttachments(t *testing.T) {
+	const (
+		inFormat4 = `{"results":[{"name":"web","text":"Attached."}],"failed":[]}`
+		whole     = `{"results":[{"name":"web","text":"Attached.","attachments":[{"name":"a.csv","text":"1,2"}],` +
+			`"omitted":["b.png"]}],"failed":[]}`
+	)
+
+	result := mainResult("web", "Attached.")
+	result.Attachments = []NamedText{{Name: "a.csv", Text: "1,2"}}
+	result.Omitted = []string{"b.png"}
+	var joined JoinedResults
+	joined.Add(result)
+
+	assert.Stored(t, "a new message", string(joined.Value().Content), whole)
+	assert.Stored(t, "an attempted message", string(joined.Value(sha256Of(whole)).Content), whole)
+	assert.Stored(t, "a message that format 4 has attempted", string(joined.Value(sha256Of(inFormat4)).Content), inFormat4)
+}
+
+func mainResult(job, text string) JobResult {
+	return JobResult{NamedText: NamedText{Name: job, Text: text}}
+}
+
 func TestStoredDigestsWithJoinedResults(t *testing.T) {
 	const content = `{"results":[{"name":"b","text":"ok"},{"name":"a","text":"ok"}],"failed":[]}`
 	batch := &v1alpha1.ResultsReference{Delegations: []string{"b", "a"}, MaxFailed: 1}
 	d := delegation(v1alpha1.Part{ValueFrom: &v1alpha1.ValueSource{ResultsOf: batch}})
 
 	var joined JoinedResults
-	joined.Add("b", []byte("ok"), false)
-	joined.Add("a", []byte("ok"), false)
+	joined.Add(mainResult("b", "ok"))
+	joined.Add(mainResult("a", "ok"))
 	m, err := Build(d, record.Envelope{}, func(v1alpha1.ValueSource) (Value, error) { return joined.Value(), nil })
 	if err != nil {
 		t.Fatal(err)

@@ -36,6 +36,7 @@ var (
 var (
 	attempts   = newCounter("attempts_total", "Attempts to deliver a message.", agentLabels("outcome")...)
 	finished   = newCounter("finished_total", "Jobs that finished.", jobLabels("phase", "class")...)
+	tokens     = newCounter("tokens_total", "Tokens of ended tasks, as their agents report them.", jobLabels("type")...)
 	duplicates = newCounter("duplicate_tasks_total", "Duplicate tasks created by an agent.", agentLabels()...)
 	mismatches = newCounter("digest_mismatches_total", "Messages refused for a reused messageId.", jobLabels()...)
 
@@ -74,6 +75,8 @@ func CountChanges(agent types.NamespacedName, old, updated *v1alpha1.Delegation,
 		duplicates.WithLabelValues(agent.Namespace, agent.Name).Add(float64(newDuplicates))
 	}
 
+	countTokens(agent, old, updated)
+
 	if changes.Finished && updated.Spec.Continues == nil {
 		phase := string(updated.Status.Phase)
 		class := string(updated.Status.Reason().Class())
@@ -82,6 +85,21 @@ func CountChanges(agent types.NamespacedName, old, updated *v1alpha1.Delegation,
 		}
 		finished.WithLabelValues(agent.Namespace, agent.Name, updated.Namespace, phase, class).Inc()
 	}
+}
+
+// countTokens counts each task once, when the status first has its final usage.
+func countTokens(agent types.NamespacedName, old, updated *v1alpha1.Delegation) {
+	hasFinalUsage := func(s *v1alpha1.DelegationStatus) bool { return s.State.Terminal() && s.Tokens.Total > 0 }
+
+	// A job that is deleted and applied again finds its ended task once more.
+	isFoundAgain := old.Status.TaskID == "" && updated.Status.RecoveredBy == v1alpha1.RecoveredByReceipt
+	if !hasFinalUsage(&updated.Status) || hasFinalUsage(&old.Status) || isFoundAgain {
+		return
+	}
+
+	usage := updated.Status.Tokens
+	tokens.WithLabelValues(agent.Namespace, agent.Name, updated.Namespace, "input").Add(float64(usage.Input))
+	tokens.WithLabelValues(agent.Namespace, agent.Name, updated.Namespace, "output").Add(float64(usage.Output))
 }
 
 // SetClientCertificateExpiry reports when a RemoteAgent's client certificate expires. The zero time means that it has
@@ -105,6 +123,7 @@ func ForgetAgent(agent types.NamespacedName) {
 
 	jobSeries := prometheus.Labels{"agent_namespace": agent.Namespace, "agent": agent.Name}
 	finished.DeletePartialMatch(jobSeries)
+	tokens.DeletePartialMatch(jobSeries)
 	mismatches.DeletePartialMatch(jobSeries)
 }
 

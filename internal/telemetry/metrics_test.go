@@ -19,6 +19,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 var finance = types.NamespacedName{Namespace: "books", Name: "finance"}
@@ -129,6 +130,8 @@ func recordAllMetrics(t *testing.T) {
 	d.Status.Delivery.LastError.Code = wire.CodeDigestMismatch
 	d.Status.Delivery.State = v1alpha1.DeliveryAccepted
 	d.Status.Delivery.Duplicates = make([]v1alpha1.DuplicateTask, 2)
+	d.Status.State = v1alpha1.TaskStateRejected
+	d.Status.Tokens = v1alpha1.TokenUsage{Input: 2, Output: 1, Total: 3}
 
 	CountChanges(finance, &v1alpha1.Delegation{}, d, time.Unix(90, 0))
 	CountChanges(finance, d, d, time.Unix(99, 0))
@@ -151,4 +154,28 @@ func gatherByName(t *testing.T, r prometheus.Gatherer) map[string]*dto.MetricFam
 		byName[f.GetName()] = f
 	}
 	return byName
+}
+
+func TestTokensOfATaskAreCountedOnceAtItsEnd(t *testing.T) {
+	agent := types.NamespacedName{Namespace: "platform", Name: "counted"}
+	t.Cleanup(func() { ForgetAgent(agent) })
+
+	unsent := &v1alpha1.Delegation{}
+	asking := &v1alpha1.Delegation{}
+	asking.Status.TaskID = "task-1"
+	asking.Status.State = v1alpha1.TaskStateInputRequired
+	asking.Status.Tokens = v1alpha1.TokenUsage{Input: 100, Output: 10, Total: 110}
+	ended := asking.DeepCopy()
+	ended.Status.State = v1alpha1.TaskStateFailed
+	ended.Status.Tokens = v1alpha1.TokenUsage{Input: 300, Output: 30, Total: 330}
+	appliedAgain := ended.DeepCopy()
+	appliedAgain.Status.RecoveredBy = v1alpha1.RecoveredByReceipt
+
+	CountChanges(agent, unsent, asking, time.Now())
+	CountChanges(agent, asking, ended, time.Now())
+	CountChanges(agent, ended, ended, time.Now())
+	CountChanges(agent, unsent, appliedAgain, time.Now())
+
+	assert.Equal(t, "the input", testutil.ToFloat64(tokens.WithLabelValues("platform", "counted", "", "input")), 300)
+	assert.Equal(t, "the output", testutil.ToFloat64(tokens.WithLabelValues("platform", "counted", "", "output")), 30)
 }

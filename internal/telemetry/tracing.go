@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -115,20 +116,41 @@ func (t *Tracer) StartTrace(ctx context.Context, d *v1alpha1.Delegation) trace.S
 func (t *Tracer) Call(
 	ctx context.Context, d *v1alpha1.Delegation, operation wire.Operation, attempt int32,
 ) (context.Context, func(wire.Result)) {
-	ctx, span := t.startChild(ctx, d, string(operation), trace.WithSpanKind(trace.SpanKindClient))
+	if operation == wire.GetTask {
+		return ctx, t.startPoll(d)
+	}
 
-	return ctx, func(result wire.Result) {
-		span.SetAttributes(
-			attribute.Int("a2a.attempt", int(attempt)),
-			attribute.String("a2a.outcome", string(result.Outcome)),
-			attribute.String("a2a.reason", result.Code),
-		)
-		if result.Outcome != wire.Accepted && result.Outcome != wire.Absent {
-			span.SetStatus(codes.Error, result.Code)
+	ctx, span := t.startChild(ctx, d, string(operation), trace.WithSpanKind(trace.SpanKindClient))
+	return ctx, func(result wire.Result) { endCall(span, attempt, result) }
+}
+
+// startPoll returns a function that records a poll, unless that has found the task in its known state. The span is
+// created afterwards, so the agent gets no traceparent that refers to a span which is never exported.
+func (t *Tracer) startPoll(d *v1alpha1.Delegation) func(wire.Result) {
+	start := trace.WithTimestamp(time.Now())
+
+	return func(result wire.Result) {
+		if result.Task != nil && result.Task.State == d.Status.State {
+			return
 		}
 
-		span.End()
+		kind := trace.WithSpanKind(trace.SpanKindClient)
+		_, span := t.startChild(context.Background(), d, string(wire.GetTask), kind, start)
+		endCall(span, 0, result)
 	}
+}
+
+func endCall(span trace.Span, attempt int32, result wire.Result) {
+	span.SetAttributes(
+		attribute.Int("a2a.attempt", int(attempt)),
+		attribute.String("a2a.outcome", string(result.Outcome)),
+		attribute.String("a2a.reason", result.Code),
+	)
+	if result.Outcome != wire.Accepted && result.Outcome != wire.Absent {
+		span.SetStatus(codes.Error, result.Code)
+	}
+
+	span.End()
 }
 
 // RecordFinish records a span from the creation of a Delegation until now, with its final phase.
@@ -144,7 +166,7 @@ func (t *Tracer) RecordFinish(d *v1alpha1.Delegation) {
 
 // startChild starts a span in the Delegation's trace.
 func (t *Tracer) startChild(
-	ctx context.Context, d *v1alpha1.Delegation, name string, option trace.SpanStartOption,
+	ctx context.Context, d *v1alpha1.Delegation, name string, options ...trace.SpanStartOption,
 ) (context.Context, trace.Span) {
 	if t == nil {
 		return ctx, noop.Span{}
@@ -156,7 +178,7 @@ func (t *Tracer) startChild(
 		return ctx, noop.Span{}
 	}
 
-	return t.Tracer(serviceName).Start(parent, name, spanAttributes(d), option)
+	return t.Tracer(serviceName).Start(parent, name, append(options, spanAttributes(d))...)
 }
 
 // extractParent returns a context that carries the span from the Delegation's traceparent annotation.

@@ -11,8 +11,12 @@ import (
 	"strings"
 	"testing"
 
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestNewReadsTheEnvironment(t *testing.T) {
@@ -113,6 +117,31 @@ func TestSampledSpansAreExportedOverHTTP(t *testing.T) {
 			if strings.Contains(received.String(), "the agent's words") {
 				t.Errorf("the export reveals the agent's error text: %q", received.String())
 			}
+		})
+	}
+}
+
+func TestPollLeavesASpanOnlyIfItHasNews(t *testing.T) {
+	cases := map[string]struct {
+		result    wire.Result
+		wantSpans int
+	}{
+		"the task still works": {result: wire.Result{Task: &wire.Task{State: v1alpha1.TaskStateWorking}}},
+		"the task has ended":   {result: wire.Result{Task: &wire.Task{State: v1alpha1.TaskStateCompleted}}, wantSpans: 1},
+		"the poll has failed":  {result: wire.Result{Outcome: wire.Ambiguous}, wantSpans: 1},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			spans := tracetest.NewSpanRecorder()
+			tracer := &Tracer{TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
+			d := &v1alpha1.Delegation{}
+			d.Status.State = v1alpha1.TaskStateWorking
+			tracer.StartTrace(t.Context(), d)
+
+			_, endPoll := tracer.Call(t.Context(), d, wire.GetTask, 0)
+			endPoll(tc.result)
+
+			assert.Equal(t, "the spans", len(spans.Ended()), tc.wantSpans)
 		})
 	}
 }

@@ -27,6 +27,8 @@ type conversation struct {
 	Gaps   []gap
 	// Queue describes the job's position in the queue.
 	Queue string
+	// Batch counts the jobs for whose results the job waits, by their outcome.
+	Batch string
 	// Offer applies to the Delegation in the URL.
 	Offer offer
 	Turns []turn
@@ -68,6 +70,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 		Latest:    laterRevision(job, summaries),
 		Gaps:      v.index.gapsAfter(summaries),
 		Queue:     v.queuePosition(named),
+		Batch:     screen.BatchProgress(job, v.index.find),
 		Offer:     v.offerActions(ctx, named, "conversation"),
 		Turns:     timeline(members, relatives),
 		Omitted:   omitted,
@@ -98,6 +101,9 @@ func (v *visit) conversationVersion(name string) pageVersion {
 		v.queuePosition(named),
 		v.index.gapsAfter(members),
 		screen.Timing(jobOf(named, members), coarseNow()),
+	}
+	if state.WaitsForJobs(named) {
+		version = append(version, v.index.changes.Load()) // the index doesn't know which jobs those are
 	}
 	version.addDelegations(members...)
 	return version

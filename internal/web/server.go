@@ -180,7 +180,10 @@ func protect(next http.HandlerFunc) http.Handler {
 }
 
 func (s *server) routes() http.Handler {
-	commandFuncs := template.FuncMap{"kubectl": s.prompt.Kubectl}
+	commandFuncs := template.FuncMap{
+		"kubectl": s.prompt.Kubectl,
+		"logs":    func(d *v1alpha1.Delegation) state.Step { return state.LogsStep(s.prompt, d) },
+	}
 	templates := template.New("").Funcs(templateFuncs).Funcs(commandFuncs)
 	s.templates = template.Must(templates.ParseFS(assets, "templates/*.html"))
 	s.renders = semaphore.NewWeighted(maxRenders)
@@ -273,6 +276,7 @@ var templateFuncs = template.FuncMap{
 	"statusMessage":        state.StatusMessage,
 	"taskWarnings":         screen.TaskWarnings,
 	"timeline":             screen.Timeline,
+	"tokens":               screen.Tokens,
 	"title":                jobTitle,
 	"tools":                screen.Tools,
 	"unknownOutcome":       func() string { return screen.UnknownOutcome },

@@ -148,12 +148,15 @@ func finalMessage(text string) object {
 }
 
 // createMixedTask returns a task that asks a question for the job "ask-…", fails for "fail-…", fails the first time for
-// "retry-…", works for a duration such as that in "long-2m5s", and otherwise works for mixedWork.
+// "retry-…", works for a duration such as that in "long-2m5s", has completed 50 calls for "calls-50", and
+// otherwise works for mixedWork.
 func (a *agent) createMixedTask(name, contextID string) task {
 	t := a.createTask(behavior(mixedWork.String()), contextID)
 	switch kind, rest, _ := strings.Cut(name, "-"); kind {
 	case "long":
 		t = a.createTask(behavior(rest), contextID)
+	case "calls":
+		t = a.getTask(uuid.NewString() + "@" + rest)
 	case "ask":
 		t = a.getTask(uuid.NewString() + "@ask")
 	case "fail", "retry":
@@ -173,6 +176,9 @@ func (a *agent) getTask(id string) task {
 		return a.tasks[i]
 	}
 	_, end, _ := strings.Cut(id, "@")
+	if calls, err := strconv.Atoi(end); err == nil {
+		return taskWithCalls(id, calls)
+	}
 	_, isReplied := a.replied.Load(id)
 	switch at, err := time.Parse(time.RFC3339Nano, end); {
 	case isReplied, err == nil && time.Now().After(at):
@@ -182,6 +188,21 @@ func (a *agent) getTask(id string) task {
 		return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateInputRequired, Message: question}}
 	}
 	return task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateWorking}}
+}
+
+// taskWithCalls returns a completed task whose history reports calls with results of 2 KB.
+func taskWithCalls(id string, calls int) task {
+	t := task{ID: id, Status: taskStatus{State: v1alpha1.TaskStateCompleted, Message: finalMessage("Done.")}}
+	report := func(kind string, data object) object {
+		return object{"role": "ROLE_AGENT", "parts": []object{{"data": data, "metadata": object{"type": kind}}}}
+	}
+
+	for i := range calls {
+		t.History = append(t.History,
+			report("tool_call", object{"id": fmt.Sprint(i), "name": "query", "args": object{"page": i}}),
+			report("tool_result", object{"id": fmt.Sprint(i), "name": "query", "response": strings.Repeat("row ", 500)}))
+	}
+	return t
 }
 
 // listTasks returns one page, newest first. The page token is the number of remaining tasks.

@@ -25,6 +25,8 @@ var clientCases = []clientCase{
 	{ours: plugin("watch done-job"), kubectl: kubectl("wait delegation/done-job --for=condition=Succeeded")},
 	{ours: plugin("result done-job"), kubectl: kubectl(getArtifacts)},
 	{ours: plugin("artifacts done-job"), kubectl: kubectl(getArtifacts)},
+	{ours: plugin("logs calls-50 --yes"), kubectl: kubectl("get delegation calls-50 -o yaml")},
+	{ours: plugin("logs calls-500 --yes"), kubectl: kubectl("get delegation calls-500 -o yaml")},
 
 	{ours: plugin("get"), kubectl: kubectl("get delegations")},
 	{ours: plugin("get -o json"), kubectl: kubectl("get delegations -o json")},

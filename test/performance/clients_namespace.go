@@ -86,6 +86,8 @@ func (b *clientBench) createJobs() {
 	}{
 		{name: "done-job", agent: instant, phase: v1alpha1.PhaseCompleted},
 		{name: "ask-job", agent: mixed, text: "ask-", phase: v1alpha1.PhaseInputRequired},
+		{name: "calls-50", agent: mixed, phase: v1alpha1.PhaseCompleted},
+		{name: "calls-500", agent: mixed, phase: v1alpha1.PhaseCompleted},
 		{name: "my-done", agent: instant, phase: v1alpha1.PhaseCompleted},
 		{name: "my-question", agent: mixed, text: "ask-", phase: v1alpha1.PhaseInputRequired},
 		{name: "my-failed", agent: mixed, text: "fail-", phase: v1alpha1.PhaseFailed},

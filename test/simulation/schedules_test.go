@@ -36,6 +36,26 @@ var scheduleScenarios = map[string]func(*world){
 		sleepUntilJanuary(1, nightlyTime)
 		w.expectStalls("report", "Jan 1 00:01 ObjectNotFound", "Jan 1 00:10 ends", "Jan 1 00:21 ObjectNotFound", "Jan 1 00:30 ends")
 	},
+	"schedule stops at its failure limit until its template is fixed, and a failed run is replaced": func(w *world) {
+		a := w.setUp(traits{})
+		w.create(schedules, books, "report", nil, v1alpha1.DelegationScheduleSpec{
+			Schedule:                "0 2 * * *",
+			ConsecutiveFailureLimit: new(int32(2)),
+			Template: v1alpha1.DelegationTemplate{
+				Spec: a.newJob(script{Name: "report", Work: 20 * time.Minute, Failures: 1}),
+			},
+		})
+		sleepUntilJanuary(4, 9*time.Hour)
+		w.expect(len(w.getSchedule("report").Status.MissedTimes) == 2, "the schedule hasn't missed two nights")
+
+		fixed, _ := json.Marshal(a.newJob(script{Name: "report", Work: 20 * time.Minute}).Message)
+		w.run(`kubectl patch delegationschedule -n books report -p '{"spec":{"template":{"spec":{"message":%s}}}}'`, fixed)
+		w.run("kubectl delegation retry -n books %s --current-template --force", nightlyRun("report", 2))
+
+		w.expectPhaseAfter(time.Hour, nightlyRun("report", 2)+"-rerun", v1alpha1.PhaseCompleted)
+		w.expectPhaseAfter(24*time.Hour, nightlyRun("report", 5), v1alpha1.PhaseCompleted)
+		w.expectStalls("report", "Jan 2 02:20 FailureLimitReached", "Jan 4 09:00 ends")
+	},
 	"run that a policy has refused as invalid starts when the policy is lifted": func(w *world) {
 		a := w.setUp(traits{})
 		refusal := apierrors.NewInvalid(v1alpha1.GroupVersion.WithKind("Delegation").GroupKind(), "report", nil)

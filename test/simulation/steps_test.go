@@ -150,14 +150,15 @@ var stalls = map[v1alpha1.Reason]stall{
 
 // unsimulated lists the reasons that need a user and have no stall, with what covers them instead.
 var unsimulated = map[v1alpha1.Reason]string{
-	v1alpha1.ReasonAccessDenied:    "the simulated API server has no RBAC; see TestSecretsAreGranted",
-	v1alpha1.ReasonEgressDenied:    "the simulation replaces the network; see TestEgressDenied",
-	v1alpha1.ReasonCardUntrusted:   "the simulated agents have no card; see TestSwappedCard",
-	v1alpha1.ReasonWaitingForStart: "it ends by itself; see windowScenarios",
-	v1alpha1.ReasonClockSkew:       "only a schedule has it",
-	v1alpha1.ReasonRunBlocked:      "only a schedule has it",
-	v1alpha1.ReasonRunReplaced:     "only a schedule has it",
-	v1alpha1.ReasonDuplicateTasks:  "only a RemoteAgent has it",
+	v1alpha1.ReasonAccessDenied:        "the simulated API server has no RBAC; see TestSecretsAreGranted",
+	v1alpha1.ReasonEgressDenied:        "the simulation replaces the network; see TestEgressDenied",
+	v1alpha1.ReasonCardUntrusted:       "the simulated agents have no card; see TestSwappedCard",
+	v1alpha1.ReasonWaitingForStart:     "it ends by itself; see windowScenarios",
+	v1alpha1.ReasonClockSkew:           "only a schedule has it",
+	v1alpha1.ReasonRunBlocked:          "only a schedule has it",
+	v1alpha1.ReasonRunReplaced:         "only a schedule has it",
+	v1alpha1.ReasonFailureLimitReached: "only a schedule has it",
+	v1alpha1.ReasonDuplicateTasks:      "only a RemoteAgent has it",
 }
 
 func TestSuggestedStepMovesTheJob(t *testing.T) {

@@ -101,6 +101,9 @@ type CallOptions struct {
 	// Secrets are redacted from responses like credentials. They are values that messages have taken from Secrets.
 	Secrets []string
 
+	// Transcript makes GetTask return the task's conversation too.
+	Transcript bool
+
 	// Reservation is acquired before a large response is read. If nil, only the size of each response is limited.
 	Reservation *Reservation
 
@@ -361,6 +364,9 @@ func (c *Client) callTask(ctx context.Context, taskID string, params any) wire.R
 	req.taskID = taskID
 
 	result := c.send(ctx, req, func(payload gjson.Result) wire.Result {
+		if c.options.Transcript {
+			return decode.TaskWithTranscript(payload, taskID)
+		}
 		return decode.TaskResult(payload, taskID)
 	})
 

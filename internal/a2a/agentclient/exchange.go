@@ -111,6 +111,9 @@ func (c *Client) send(ctx context.Context, req *request, decodePayload decodeFun
 		maskInFiles(&result, textsToRedact(c.options.Secrets, minSecret))
 		maskAcrossParts(&result, secrets)
 	}
+	if c.options.Transcript && result.Task != nil {
+		redactTranscript(result.Task.Transcript, c.secrets(minErrorSecret))
+	}
 	return result
 }
 

@@ -111,3 +111,19 @@ func partsOf(result *wire.Result) []*wire.ArtifactPart {
 	}
 	return parts
 }
+
+// redactTranscript removes the secrets that redactJSON leaves: short ones, those in joined fragments, and those in a
+// member that is named like an ID. The reader of a transcript may read the secrets, so their removal reveals nothing.
+func redactTranscript(transcript []wire.Entry, secrets []string) {
+	secrets = longestFirst(secrets)
+
+	for i, entry := range transcript {
+		transcript[i].Text = replaceSecrets(entry.Text, secrets)
+
+		if call := entry.Call; call != nil {
+			call.Name = replaceSecrets(call.Name, secrets)
+			call.Arguments = []byte(replaceSecrets(string(call.Arguments), secrets))
+			call.Result = []byte(replaceSecrets(string(call.Result), secrets))
+		}
+	}
+}

@@ -62,7 +62,7 @@ func (d *resultsDecoder) addMessageFromHistory() {
 func (d *resultsDecoder) replaceStockMessage() {
 	var answer rawjson.Object
 	for _, entry := range d.history.lastAgentTurn() {
-		if !d.resultList(entry.message.Get("parts.0")).Exists() {
+		if !resultList(entry.message.Get("parts.0"), d.quirks).Exists() {
 			answer = rawjson.AsObject(entry.message)
 		}
 	}

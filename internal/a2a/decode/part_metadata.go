@@ -39,7 +39,7 @@ func decodePartReport(part wire.ArtifactPart, metadata gjson.Result) *wire.ToolR
 	if part.Kind != wire.PartToolCall && part.Kind != wire.PartToolResult {
 		return nil
 	}
-	return new(decodeReport(part.Kind, gjson.ParseBytes(part.Content), metadata))
+	return new(decodeReport(frameworks.ReadReport(part.Kind, gjson.ParseBytes(part.Content), metadata)))
 }
 
 // digestMetadata hashes the members that could distinguish one step from another, and returns 0 if there are none.

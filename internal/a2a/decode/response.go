@@ -170,6 +170,7 @@ func DropHistory(task *wire.Task) {
 	task.OtherTasksHistory = nil
 	task.UserMessages = nil
 	task.ToolReports = nil
+	task.Transcript = nil
 	task.LastWords = ""
 	task.TextBeforeLastWords = ""
 }

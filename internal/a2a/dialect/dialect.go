@@ -106,6 +106,8 @@ type Report struct {
 	Metadata gjson.Result
 	// Value becomes Result, and BlockList becomes Blocks.
 	Value, BlockList gjson.Result
+	// Args becomes Arguments.
+	Args gjson.Result
 }
 
 // Says reports whether the result's text, or else its error, begins with a prefix.

@@ -3,8 +3,7 @@
 
 package wire
 
-// Call is what is known about one call of a tool, whichever framework has reported it. It leaves out the arguments,
-// which can be large and private.
+// Call is what is known about one call of a tool, whichever framework has reported it.
 type Call struct {
 	CallKey
 	Role  CallRole
@@ -29,6 +28,11 @@ type Call struct {
 	LastRound int
 	// AskedForApproval is true if the framework has asked for the call's approval, and so reports a refusal itself.
 	AskedForApproval bool
+
+	// Arguments is the JSON of the call's arguments. They can be large and private, so only a transcript has them.
+	Arguments []byte
+	// Position is the number of a transcript's texts that precede the call's first report.
+	Position int
 }
 
 // CallKey connects the reports of one call.

@@ -116,6 +116,10 @@ func (c Call) isContinuedBy(next Call) bool {
 func (c Call) advance(next Call) Call {
 	next.FirstTurn = c.FirstTurn
 	next.ReadOnly = c.ReadOnly
+	next.Position = c.Position
+	if c.Arguments != nil {
+		next.Arguments = c.Arguments
+	}
 	next.AskedForApproval = c.AskedForApproval || c.Stage == CallAwaitingApproval
 
 	if c.Stage == CallAwaitingApproval {

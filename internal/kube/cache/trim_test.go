@@ -213,7 +213,7 @@ func expectNoUnreadFields(t *testing.T, d *v1alpha1.Delegation) {
 	for field, isSet := range map[string]bool{
 		"metadata.managedFields": d.ManagedFields != nil,
 		"metadata.labels.app":    d.Labels["app"] != "",
-		"spec.message.parts":     len(d.Spec.Message.Parts) > len(SecretRefs(&d.Spec)),
+		"spec.message.parts":     len(d.Spec.Message.Parts) > len(record.SecretRefs(&d.Spec)),
 		"spec.expect":            d.Spec.Expect != nil,
 		"status.artifacts":       d.Status.Artifacts != nil,
 		"status.conditions":      d.Status.Conditions != nil,

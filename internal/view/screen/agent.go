@@ -58,55 +58,89 @@ func remoteAgentName(ra *v1alpha1.RemoteAgent, namespace string) string {
 	return strings.TrimPrefix(ra.Namespace+"/"+ra.Name, namespace+"/")
 }
 
+// labeledRows is a table of labels and values.
+type labeledRows [][]string
+
+// add appends a row, unless all texts are empty.
+func (r *labeledRows) add(label string, texts ...string) {
+	if text := join(", ", texts...); text != "" {
+		*r = append(*r, []string{label, text})
+	}
+}
+
 // Agent describes a RemoteAgent from its status. jobs are the Delegations of the namespace that the examples use.
 func Agent(
 	prompt state.Prompt, ra *v1alpha1.RemoteAgent, jobs []*v1alpha1.Delegation, namespace string, now time.Time,
 ) string {
-	var rows [][]string
-	add := func(label string, texts ...string) {
-		if text := join(", ", texts...); text != "" {
-			rows = append(rows, []string{label, text})
-		}
+	rows := agentRows(ra, jobs, namespace, now)
+
+	skills := ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).Skills
+	if len(skills) == 0 {
+		rows.add("Example:", exampleCommand(prompt, ra, namespace, nil))
 	}
 
-	card := ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{})
-	add("Agent:", cmp.Or(card.Name, ra.Name), card.Version)
-	if e := ra.Status.Endpoint; e != nil {
-		add("Endpoint:", egress.PublicURL(e.URL), e.ProtocolBinding+" "+e.ProtocolVersion)
-	}
-
-	health := state.AgentHealth(ra)
-	add("Status:", join(": ", health.Label, health.Detail))
-	if last := ra.Status.LastContactTime; !last.IsZero() {
-		add("Last response:", duration.HumanDuration(max(0, now.Sub(last.Time)))+" ago")
-	}
-
-	add("After a lost response:", DescribeLostResponse(ra))
-	add("Jobs:", describeLoad(ra, jobs, namespace))
-	for _, limitation := range ra.Status.Limitations {
-		add("Limitation:", limitation.Message)
-	}
-
-	create := prompt.Command("create", &metav1.ObjectMeta{Namespace: namespace, Name: "my-task"}) + " --agent " +
-		remoteAgentName(ra, namespace) + " --wait"
-	for _, uri := range card.RequiredExtensions {
-		create += " --extension " + state.QuoteForShell(uri)
-	}
-
-	if len(card.Skills) == 0 {
-		add("Example:", create+" --text TEXT")
-	}
-
-	for _, skill := range card.Skills {
+	for _, skill := range skills {
 		rows = append(rows, nil)
-		add("Skill:", cmp.Or(skill.Name, skill.ID))
-		add("", skill.Description)
-		add("Accepts:", skill.InputModes...)
-		add("Returns:", skill.OutputModes...)
-		add("Example:", create+" --text "+state.QuoteForShell(cmp.Or(cmp.Or(skill.Examples...), "TEXT")))
+		rows.add("Skill:", cmp.Or(skill.Name, skill.ID))
+		rows.add("", skill.Description)
+		rows.add("Accepts:", skill.InputModes...)
+		rows.add("Returns:", skill.OutputModes...)
+		rows.add("Example:", exampleCommand(prompt, ra, namespace, skill.Examples))
 	}
 
 	return Table(rows)
+}
+
+// AddedAgent is like [Agent], but only counts the skills. A framework may list each tool as one.
+func AddedAgent(prompt state.Prompt, ra *v1alpha1.RemoteAgent, now time.Time) string {
+	rows := agentRows(ra, nil, ra.Namespace, now)
+
+	var examples []string
+	if skills := ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).Skills; len(skills) > 0 {
+		rows.add("Skills:", fmt.Sprintf("%d; to list them: %s", len(skills), prompt.Command("agent describe", ra)))
+		examples = skills[0].Examples
+	}
+	rows.add("Example:", exampleCommand(prompt, ra, ra.Namespace, examples))
+
+	return Table(rows)
+}
+
+func agentRows(ra *v1alpha1.RemoteAgent, jobs []*v1alpha1.Delegation, namespace string, now time.Time) labeledRows {
+	var rows labeledRows
+
+	card := ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{})
+	rows.add("Agent:", cmp.Or(card.Name, ra.Name), card.Version)
+	if e := ra.Status.Endpoint; e != nil {
+		rows.add("Endpoint:", egress.PublicURL(e.URL), e.ProtocolBinding+" "+e.ProtocolVersion)
+	}
+
+	health := state.AgentHealth(ra)
+	rows.add("Status:", join(": ", health.Label, health.Detail))
+	if last := ra.Status.LastContactTime; !last.IsZero() {
+		rows.add("Last response:", duration.HumanDuration(max(0, now.Sub(last.Time)))+" ago")
+	}
+
+	rows.add("After a lost response:", DescribeLostResponse(ra))
+	rows.add("Jobs:", describeLoad(ra, jobs, namespace))
+	for _, limitation := range ra.Status.Limitations {
+		rows.add("Limitation:", limitation.Message)
+	}
+
+	return rows
+}
+
+// exampleCommand returns a command that sends the first of a skill's examples, or else a placeholder.
+func exampleCommand(prompt state.Prompt, ra *v1alpha1.RemoteAgent, namespace string, examples []string) string {
+	create := prompt.Command("create", &metav1.ObjectMeta{Namespace: namespace, Name: "my-task"}) + " --agent " +
+		remoteAgentName(ra, namespace) + " --wait"
+	for _, uri := range ptr.Deref(ra.Status.Card, v1alpha1.CardStatus{}).RequiredExtensions {
+		create += " --extension " + state.QuoteForShell(uri)
+	}
+
+	if example := cmp.Or(examples...); example != "" {
+		return create + " --text " + state.QuoteForShell(example)
+	}
+	return create + " --text TEXT"
 }
 
 // DescribeLostResponse describes what the operator does if the response to a message is lost.

@@ -90,7 +90,7 @@ func TestTextFitsTheTerminal(t *testing.T) {
 
 	for width := 40; width <= 100; width++ {
 		table := List(list, ListOptions{Width: width, Now: noon})
-		tree := formatTree(Conversation(list, "quarterly-report"), width, noon)
+		tree := formatTree(Conversation(list, "quarterly-report"), nil, width, noon)
 
 		for line := range strings.SplitSeq(table+tree, "\n") {
 			if displayWidth(line) > width {

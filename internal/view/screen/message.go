@@ -13,6 +13,8 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
+	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // maxQuoted is the width in columns at which a quoted message is cut.
@@ -41,6 +43,35 @@ func describeMessage(d *v1alpha1.Delegation) string {
 	}
 
 	return join(" and ", text, results, others)
+}
+
+// BatchProgress returns a text such as "17 of 20 done, 2 failed" for a job that waits for a batch, and "" for any
+// other. find returns a job by its name, or nil.
+func BatchProgress(d *v1alpha1.Delegation, find func(name string) *v1alpha1.Delegation) string {
+	batch := d.Spec.Message.ResultsOf()
+	if batch == nil || !state.WaitsForJobs(d) {
+		return ""
+	}
+
+	var done, failed, missing int
+	for _, name := range batch.Delegations {
+		member := find(name)
+		switch {
+		case member == nil:
+			missing++
+		case !record.IsFinished(member):
+		case member.Status.Phase == v1alpha1.PhaseCompleted:
+			done++
+		default:
+			failed++
+		}
+	}
+
+	progress := fmt.Sprintf("%d of %d done, %d failed", done, len(batch.Delegations), failed)
+	if missing > 0 {
+		progress += fmt.Sprintf(", %d not found", missing)
+	}
+	return progress
 }
 
 // DescribeBatch returns a text such as "the results of 200 jobs (a, b, c, …; 3 may fail)".

@@ -140,8 +140,7 @@ func blocker(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha1.Deleg
 		return nil
 	}
 
-	reason := d.Status.Reason()
-	if reason != v1alpha1.ReasonWaitingForDelegation && reason != v1alpha1.ReasonDependencyFailed {
+	if !WaitsForJobs(d) {
 		return nil
 	}
 
@@ -154,7 +153,7 @@ func blocker(d *v1alpha1.Delegation, all []*v1alpha1.Delegation) *v1alpha1.Deleg
 		}
 
 		// A failure alone doesn't block, since a failed task can be refined.
-		needsRetry := reason == v1alpha1.ReasonDependencyFailed && record.CanRetry(other)
+		needsRetry := d.Status.Reason() == v1alpha1.ReasonDependencyFailed && record.CanRetry(other)
 		if needsRetry || !record.IsFinished(other) {
 			blockers = append(blockers, other)
 		}

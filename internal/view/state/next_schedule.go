@@ -22,6 +22,10 @@ func NextScheduleSteps(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1
 		return []Step{{"Correct the schedule", p.Kubectl("edit delegationschedule", s.Namespace, s.Name)}}
 	}
 
+	if reason == v1alpha1.ReasonFailureLimitReached {
+		return stoppedScheduleSteps(p, s, runs)
+	}
+
 	if run := runToActOn(runs, reason); run != nil {
 		return runSteps(p, run, all)
 	}
@@ -37,6 +41,18 @@ func NextScheduleSteps(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1
 
 	create := p.Kubectl("delegation create", s.Namespace, "") + " --from-schedule " + s.Name
 	return []Step{{"To test the schedule, start an extra run", create}}
+}
+
+func stoppedScheduleSteps(p Prompt, s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) []Step {
+	var steps []Step
+	if failed := slices.IndexFunc(runs, record.CanRetry); failed >= 0 {
+		steps = append(steps, Step{"Find the cause in the last failed run", p.Command("describe", runs[failed])})
+	}
+
+	create := p.Kubectl("delegation create", s.Namespace, "") + " --from-schedule " + s.Name
+	return append(steps,
+		Step{"If the cause is in the schedule, correct it", p.Kubectl("edit delegationschedule", s.Namespace, s.Name)},
+		Step{"If you have fixed it elsewhere, start an extra run. Its success resumes the schedule", create})
 }
 
 func runSteps(p Prompt, run *v1alpha1.Delegation, all []*v1alpha1.Delegation) []Step {

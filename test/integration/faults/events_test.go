@@ -22,6 +22,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 	"github.com/delegation-dev/delegation-operator/test/util/testenv"
 )
@@ -163,6 +164,32 @@ func TestWorkflowStepSucceedsOnlyIfItsJobHas(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestGitHubRecipeWaitsSavesShowsAndCancels(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := harness.StartScriptedAgent(t, harness.Switches{FailureText: "the bank is closed"})
+	s.Create(s.RemoteAgent(agent.URL).Build())
+	s.StartManager()
+
+	workflow := recipeBlock.FindAllStringSubmatch(readRecipes(t), -1)[1][1]
+	step := func(i int) string { return "(set -e\n" + queryYAML(t, workflow, fmt.Sprint(i, ".run")).Str + "\n)\n" }
+	run := func(id int, text, script string) string {
+		return s.Shell(fmt.Sprintf("%s GITHUB_RUN_ID=%d TEXT=%q; set +e\n%s", recipeEnvironment(t, s), id, text, script))
+	}
+
+	succeeded := run(1, "good", step(0)+step(1)+"echo exit $?; ls results")
+	failed := run(2, "bad fail=1", step(0)+step(1)+"echo exit $?")
+	run(3, "slow hold", step(0))
+	s.AwaitPhase("github-1-3", v1alpha1.PhaseWorking)
+	run(3, "slow hold", step(2))
+
+	assert.Contains(t, "the output of a success", succeeded, "result of github-1-1")
+	assert.Contains(t, "the end of a success", succeeded, "exit 0\n"+harness.ScriptedArtifact)
+	assert.Contains(t, "the output of a failure", failed, "the bank is closed")
+	assert.Contains(t, "the end of a failure", failed, "exit 2")
+	s.AwaitPhase("github-1-3", v1alpha1.PhaseCanceled)
 }
 
 var recipeBlock = regexp.MustCompile("(?s)```\\w+\n(.*?)```")

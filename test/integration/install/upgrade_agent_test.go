@@ -26,6 +26,7 @@ import (
 //	refused, read   call the tool, which returns an HTTP error, or a read-only one, which fails
 //	fail, ask, run  leave the task in that state, instead of completing it
 //	big, direct     return a large result, or a message instead of a task
+//	attach          return data besides the text
 //	huge, silent    return a result that the cluster can't store, or none
 //	lose, hold      close the connection instead of responding, or wait until the test releases the response
 type payer struct {
@@ -207,6 +208,10 @@ func (p *payer) play(task *a2a.Task, script []string) {
 
 	if task.Status.State == a2a.TaskStateCompleted && report != "" {
 		task.Artifacts = []*a2a.Artifact{{ID: "report", Parts: a2a.ContentParts{a2a.NewTextPart(report)}}}
+	}
+	if slices.Contains(script, "attach") {
+		data := a2a.NewDataPart(map[string]any{"amount": 3})
+		task.Artifacts = append(task.Artifacts, &a2a.Artifact{ID: "receipt", Parts: a2a.ContentParts{data}})
 	}
 }
 

@@ -44,6 +44,10 @@ func testUpgrade(t *testing.T, commit string) {
 	upgraded := op.newTeam()
 	op.start(earlier)
 	upgraded.runSchedule()
+	hasSummaries := commit == "1be77be2"
+	if hasSummaries {
+		upgraded.beginSummaries()
+	}
 	upgraded.playUntilCrash(all)
 	upgraded.shell(readCommands(t, "docs/operate/backup.md", "Back up a namespace")[0])
 	stored := upgraded.Delegations()
@@ -80,6 +84,10 @@ func testUpgrade(t *testing.T, commit string) {
 		assert.Equal(p.t, "the reason", p.Get(p.name).Status.Reason(), other.Get(p.name).Status.Reason())
 		assert.Equal(p.t, "the ledger", p.payer.entry(p.name), other.payer.entry(p.name))
 	})
+
+	if hasSummaries {
+		t.Run("a summary keeps the bytes that it was sent with", upgraded.expectSameSummaries)
+	}
 
 	t.Run("a schedule repeats no run, and keeps its template", func(t *testing.T) {
 		s := upgraded.In(t)

@@ -6,6 +6,9 @@ package plugin
 import (
 	"testing"
 
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2asrv"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -55,4 +58,34 @@ func TestFromResults(t *testing.T) {
 			expectOutput(t, s.In(t), "create x --agent finance "+flags, exitError, wantError)
 		})
 	}
+}
+
+func TestSummaryGetsEachTextOfAResultAndTheNamesOfTheRest(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	summarizer := startScripted(t, s)
+	reviewer := harness.StartInstantAgent(t, func(call *a2asrv.ExecutorContext) a2a.Event {
+		task := a2a.NewSubmittedTask(call, call.Message)
+		task.Status.State = a2a.TaskStateCompleted
+		task.Artifacts = []*a2a.Artifact{
+			{ID: "1", Name: "answer", Parts: a2a.ContentParts{a2a.NewTextPart("The review is attached.")}},
+			{ID: "2", Name: "review", Parts: a2a.ContentParts{a2a.NewDataPart(map[string]any{"leaks": 1})}},
+			{ID: "3", Name: "chart.png", Parts: a2a.ContentParts{a2a.NewRawPart([]byte{0x89, 0xff})}},
+		}
+		return task
+	})
+	s.Create(s.RemoteAgent(reviewer).Named("reviewer").Build())
+	requireOutput(t, s, "create web --agent reviewer --text Review --label batch=1 --wait", exitSuccess)
+	requireOutput(t, s, "create shop --agent finance --text shop --label batch=1 --not-before 1h", exitSuccess)
+
+	requireOutput(t, s, "create sum --agent finance --text sum --from-results batch=1 --max-failed 1", exitSuccess)
+	s.AwaitReason("sum", v1alpha1.ReasonWaitingForDelegation)
+	expectOutput(t, s, "describe sum", exitSuccess, "inputs 1 of 2 done, 0 failed")
+
+	requireOutput(t, s, "cancel shop", exitSuccess)
+	s.AwaitPhase("sum", v1alpha1.PhaseCompleted)
+
+	assert.Equal(t, "the joined results", summarizer.Tasks("sum")[0].Parts[1],
+		`{"results":[{"name":"web","text":"The review is attached.","attachments":[{"name":"review.json","text":"{\"leaks\":1}"}],`+
+			`"omitted":["chart.png"]}],"failed":["shop"]}`)
 }

@@ -5,6 +5,7 @@ package plugin
 
 import (
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
@@ -75,4 +76,53 @@ func TestRunNeedsTheTemplatesAuthorIfItsAgentPreventsSelfApproval(t *testing.T) 
 	if author := s.Get("now").Spec.Author; author == "" || author == "owner" {
 		t.Errorf("the run's author is %q, want its creator", author)
 	}
+}
+
+func TestFailedRunIsRepeatedOnceWithTheCurrentTemplate(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := startScripted(t, s)
+	nightly := s.Schedule("0 0 29 2 *", s.Message("nightly", `wrong fail=9 {{ .ScheduledTime }}`).Build())
+	nightly.Spec.ConsecutiveFailureLimit = new(int32(1))
+	s.Create(nightly)
+	s.AwaitSchedule("nightly", "to count failures", func(o *v1alpha1.DelegationSchedule) bool {
+		since := o.Status.Internal.FailuresSince
+		return since != nil && time.Since(since.Time) > time.Second
+	})
+
+	requireOutput(t, s, "create monday --from-schedule nightly --wait", exitFailed)
+	s.Await("monday", "to stop its schedule", func(d *v1alpha1.Delegation) bool {
+		return d.Annotations[v1alpha1.StoppedScheduleAnnotation] != ""
+	})
+
+	fix := `[{"op": "replace", "path": "/spec/template/spec/message/parts/0/text", "value": "right {{ .ScheduledTime }}"}]`
+	s.Kubectl("patch", "dls", "nightly", "--type=json", "-p", fix)
+	requireOutput(t, s, "retry monday --dry-run=client", exitSuccess, "sends its original message", "--current-template")
+
+	requireOutput(t, s, "retry monday --current-template --wait", exitSuccess, "monday-rerun created")
+	requireOutput(t, s, "retry monday --current-template --wait", exitSuccess, "monday-rerun unchanged")
+	requireOutput(t, s, "retry monday --force", exitError, "was canceled")
+	requireOutput(t, s, "retry monday-rerun --current-template --force", exitError, "isn't a failed run")
+
+	due := s.Get("monday").Annotations[v1alpha1.ScheduledTimeAnnotation]
+	assert.Equal(t, "the tasks with the old prompt", len(agent.Tasks("wrong")), 1)
+	assert.Equal(t, "the tasks with the new prompt", len(agent.Tasks("right")), 1)
+	assert.Equal(t, "the new prompt", agent.Tasks("right")[0].Parts, []string{"right " + due})
+}
+
+func TestRerunOfARunThatMayHaveDoneItsWorkNeedsForce(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := startScripted(t, s)
+	s.Create(s.Schedule("0 0 29 2 *", s.Message("nightly", "pay").ExpectText("paid").Build()))
+	requireOutput(t, s, "create monday --from-schedule nightly --wait", exitFailed)
+
+	requireOutput(t, s, "retry monday --current-template", exitError, "add --force")
+	assert.Equal(t, "spec.cancel", s.Get("monday").Spec.Cancel, false)
+
+	requireOutput(t, s, "cancel monday --wait", exitSuccess)
+	requireOutput(t, s, "retry monday --current-template", exitError, "add --force")
+
+	requireOutput(t, s, "retry monday --current-template --force --wait", exitFailed, "monday-rerun created")
+	assert.Equal(t, "the tasks", len(agent.Tasks("pay")), 2)
 }

@@ -93,9 +93,11 @@ func readCall(report *dialect.Report) {
 		guarded := report.Data.Object("args").Object("originalFunctionCall")
 		report.Name = guarded.Text("name")
 		report.ID = guarded.Text("id")
+		report.Args = guarded.Get("args")
 		report.Stage = wire.CallAwaitingApproval
 	case report.Name == credentialFunction:
 		report.SignInFor = report.Data.Object("args").Text("functionCallId")
+		report.Args = gjson.Result{} // they describe the credential
 	}
 }
 

@@ -22,7 +22,8 @@ type Dialect struct{ dialect.Plain }
 // Vocabulary implements [dialect.Dialect].
 func (Dialect) Vocabulary() dialect.Vocabulary {
 	return dialect.Vocabulary{
-		Forms: []forms.Form{flatSchema{}},
+		Forms:       []forms.Form{flatSchema{}},
+		Bookkeeping: []*regexp.Regexp{tokenUsageKey}, // the status has it as a field
 		PartTypes: map[string]wire.PartKind{
 			"thought":          wire.PartThought,
 			"thinking":         wire.PartThought,
@@ -55,6 +56,7 @@ func (Dialect) ReadReport(report *dialect.Report) {
 		report.Error = report.Data.Text("status") == "error"
 		SetResult(report, report.Data.Get("response"))
 	} else {
+		report.Args = report.Data.Get("args")
 		report.ReadOnly = report.Metadata.Get("readOnly").Type == gjson.True
 	}
 }
