@@ -112,18 +112,24 @@ func partsOf(result *wire.Result) []*wire.ArtifactPart {
 	return parts
 }
 
-// redactTranscript removes the secrets that redactJSON leaves: short ones, those in joined fragments, and those in a
+// redactTranscript removes the secrets that redactJSON leaves: short ones, those that span texts, and those in a
 // member that is named like an ID. The reader of a transcript may read the secrets, so their removal reveals nothing.
 func redactTranscript(transcript []wire.Entry, secrets []string) {
 	secrets = longestFirst(secrets)
 
+	texts := make([]*wire.ArtifactPart, len(transcript))
 	for i, entry := range transcript {
-		transcript[i].Text = replaceSecrets(entry.Text, secrets)
+		texts[i] = &wire.ArtifactPart{Content: []byte(replaceSecrets(entry.Text, secrets))}
 
 		if call := entry.Call; call != nil {
 			call.Name = replaceSecrets(call.Name, secrets)
 			call.Arguments = []byte(replaceSecrets(string(call.Arguments), secrets))
 			call.Result = []byte(replaceSecrets(string(call.Result), secrets))
 		}
+	}
+
+	maskJoined(texts, secrets)
+	for i, text := range texts {
+		transcript[i].Text = string(text.Content)
 	}
 }

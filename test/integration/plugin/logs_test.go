@@ -29,7 +29,7 @@ func startNarrator(t *testing.T, s *harness.Space) *narrator {
 	t.Helper()
 
 	n := &narrator{state: "TASK_STATE_WORKING"}
-	s.Create(s.RemoteAgent(harness.StartRPCAgent(t, n.respond)).Build())
+	s.Create(s.RemoteAgent("").Endpoint(harness.StartRPCAgent(t, n.respond)).Build())
 	s.StartManager()
 	return n
 }
