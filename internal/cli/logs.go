@@ -27,7 +27,8 @@ arguments and its result or error. Calls show only if the agent's framework repo
 
 The command reads the task from the agent, and stores nothing. You need permission to get the RemoteAgent and its
 credentials, and to port-forward to an agent in the cluster. Values that the conversation has taken from Secrets are
-redacted. If you can't read one of those Secrets, you see only the names and outcomes of the calls.
+redacted where they occur whole. If you can't read one of those Secrets, or it has changed since, you see only the
+names and outcomes of the calls.
 
 -o json prints one object per line, and cuts nothing. With --follow, a call is printed again when its outcome changes.`
 
@@ -96,7 +97,7 @@ func (l *logsCommand) run(ctx context.Context, names []string) error {
 
 	result, err := l.printTask(ctx, agent, job)
 	if err == nil {
-		l.noteState(result.Task)
+		l.noteState(result.Task, job)
 	}
 	return err
 }
@@ -108,7 +109,7 @@ func (l *logsCommand) awaitTask(ctx context.Context, job *v1alpha1.Delegation) (
 		return job, nil
 	}
 
-	l.note("Waiting for the agent to accept %s.", job.Name)
+	l.note("Waiting until %s has a task. To see what holds it up: %s", job.Name, l.prompt.Command("describe", job))
 	err := wait.PollUntilContextCancel(ctx, followInterval/4, false, func(ctx context.Context) (done bool, err error) {
 		job, err = l.getDelegation(ctx, job.Name)
 		return err == nil && !isPending(), err
@@ -119,6 +120,7 @@ func (l *logsCommand) awaitTask(ctx context.Context, job *v1alpha1.Delegation) (
 // followTask prints what is new until the task ends, or its job leaves it. It outlasts a restart of the agent.
 func (l *logsCommand) followTask(ctx context.Context, agent *agentclient.Client, job *v1alpha1.Delegation) error {
 	hasRead := false
+	hasWarned := false
 
 	return wait.PollUntilContextCancel(ctx, followInterval, true, func(ctx context.Context) (bool, error) {
 		current, err := l.getDelegation(ctx, job.Name)
@@ -133,19 +135,23 @@ func (l *logsCommand) followTask(ctx context.Context, agent *agentclient.Client,
 		l.follow = isSameTask && !record.IsFinished(job)
 
 		result, err := l.printTask(ctx, agent, job)
-		mayPass := result.Task == nil && result.Outcome != wire.Absent && l.follow
-		if err != nil && hasRead && mayPass {
-			l.note("warning: %v. Trying again.", err)
+		mayPass := result.Task == nil && result.Outcome != "" && result.Outcome != wire.Absent
+		if mayPass && hasRead && l.follow {
+			if !hasWarned {
+				l.note("warning: the task can't be read (%s). Trying again.", screen.CallResult(result))
+			}
+			hasWarned = true
 			return false, nil
 		}
 		if err != nil {
 			return false, err
 		}
 		hasRead = true
+		hasWarned = false
 
 		hasEnded := !l.follow || result.Task.State.Terminal()
 		if hasEnded {
-			l.noteState(result.Task)
+			l.noteState(result.Task, job)
 		}
 		return hasEnded, nil
 	})
@@ -215,7 +221,7 @@ func (l *logsCommand) printNew(entries []screen.LogEntry) error {
 }
 
 // noteState tells where the conversation stands, and what it lacks.
-func (l *logsCommand) noteState(task *wire.Task) {
+func (l *logsCommand) noteState(task *wire.Task, job *v1alpha1.Delegation) {
 	isCall := func(entry wire.Entry) bool { return entry.Call != nil }
 
 	switch {
@@ -224,8 +230,11 @@ func (l *logsCommand) noteState(task *wire.Task) {
 	case task.HistoryIncomplete || !task.BeginsWithUserMessage():
 		l.note("warning: the agent hasn't returned the whole history.")
 	case !slices.ContainsFunc(task.Transcript, isCall):
-		l.note("The agent reports no calls. Some frameworks never do.")
+		l.note("The task shows no call of a tool.")
 	}
 
 	l.note("The task is in %s.", screen.Line(string(task.State), 64))
+	if record.IsFinished(job) && !record.HasSucceeded(&job.Status) {
+		l.note("The job is %s (%s): %s", job.Status.Phase, job.Status.Reason(), l.prompt.Command("describe", job))
+	}
 }

@@ -4,11 +4,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -32,30 +34,29 @@ func (p *plugin) refreshSecrets(ctx context.Context, job *v1alpha1.Delegation, s
 		return nil
 	}
 
-	refs, err := p.listSecretRefs(ctx, job)
+	senders, err := p.listSecretSenders(ctx, job)
 	if err != nil {
 		return err
 	}
 
-	for _, ref := range refs {
-		value, err := p.readSecretValue(ctx, job.Namespace, ref)
+	for _, sender := range senders {
+		values, err := p.readSentSecrets(ctx, sender)
 		if err != nil {
 			p.note("warning: only the names and outcomes of calls are shown, because the task may quote a Secret: %v", err)
 			secrets.incomplete = true
 			return nil
 		}
-
-		if !slices.Contains(secrets.values, value) {
-			secrets.values = append(secrets.values, value)
-		}
+		secrets.values = append(secrets.values, values...)
 	}
 
+	slices.Sort(secrets.values)
+	secrets.values = slices.Compact(secrets.values)
 	secrets.jobVersion = job.ResourceVersion
 	return nil
 }
 
-// listSecretRefs returns the keys of Secrets that a job's task may quote.
-func (p *plugin) listSecretRefs(ctx context.Context, job *v1alpha1.Delegation) ([]v1alpha1.KeyReference, error) {
+// listSecretSenders returns the Delegations whose values from Secrets a job's task may quote.
+func (p *plugin) listSecretSenders(ctx context.Context, job *v1alpha1.Delegation) ([]*v1alpha1.Delegation, error) {
 	selector := repliesTo(job)
 	if job.Spec.ContextID != "" || len(job.Spec.Refines) > 0 {
 		selector = fields.Everything() // no field selects the other jobs of a context
@@ -67,25 +68,34 @@ func (p *plugin) listSecretRefs(ctx context.Context, job *v1alpha1.Delegation) (
 	}
 
 	conversation := sets.New(record.ConversationKeys(job)...)
-	refs := sets.New(record.SecretRefs(&job.Spec)...)
-	for _, other := range others.items {
-		if conversation.HasAny(record.SecretUseKeys(other)...) {
-			refs.Insert(record.SecretRefs(&other.Spec)...)
-		}
-	}
-
-	return refs.UnsortedList(), nil
+	senders := filter(others.items, func(d *v1alpha1.Delegation) bool {
+		return conversation.HasAny(record.SecretUseKeys(d)...)
+	})
+	return union([]*v1alpha1.Delegation{job}, senders), nil
 }
 
-func (p *plugin) readSecretValue(ctx context.Context, namespace string, ref v1alpha1.KeyReference) (string, error) {
-	secret := &corev1.Secret{}
-	if err := p.client.Get(ctx, client.ObjectKey{Namespace: namespace, Name: ref.Name}, secret); err != nil {
-		return "", err
+// readSentSecrets returns the values that a message has taken from Secrets. It fails if one may have changed since.
+func (p *plugin) readSentSecrets(ctx context.Context, sender *v1alpha1.Delegation) ([]string, error) {
+	sent := cmp.Or(sender.Status.StartTime, sender.Status.Delivery.FirstAttemptTime)
+
+	var values []string
+	for _, ref := range record.SecretRefs(&sender.Spec) {
+		secret := &corev1.Secret{}
+		if err := p.client.Get(ctx, client.ObjectKey{Namespace: sender.Namespace, Name: ref.Name}, secret); err != nil {
+			return nil, err
+		}
+		if wasWrittenAfter(secret, sent) {
+			return nil, fmt.Errorf("secret %q has changed since %s was sent", ref.Name, sender.Name)
+		}
+
+		values = append(values, record.SecretValue(secret.Data[ref.Key]))
 	}
 
-	content, exists := secret.Data[ref.Key]
-	if !exists {
-		return "", fmt.Errorf("secret %q has no key %q", ref.Name, ref.Key)
-	}
-	return record.SecretValue(content), nil
+	return values, nil
+}
+
+// wasWrittenAfter returns false for a nil time.
+func wasWrittenAfter(object metav1.Object, at *metav1.Time) bool {
+	isLater := func(write metav1.ManagedFieldsEntry) bool { return at.Before(write.Time) }
+	return slices.ContainsFunc(object.GetManagedFields(), isLater)
 }

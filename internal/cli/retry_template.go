@@ -46,6 +46,7 @@ func (r *retryCommand) runWithCurrentTemplate(ctx context.Context, names []strin
 		return err
 	}
 	r.warnOfRepeatedWork([]*v1alpha1.Delegation{failed})
+	r.note("This cancels %s, so that it can't be retried too.", failed.Name)
 
 	if err := r.replaceRun(ctx, failed, rerun); err != nil {
 		return err

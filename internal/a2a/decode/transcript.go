@@ -41,7 +41,7 @@ func TaskWithTranscript(value gjson.Result, taskID string) wire.Result {
 	}
 	reader.endText()
 
-	result.Task.Transcript = wire.NewTranscript(reader.texts, reader.reports, inHistory)
+	result.Task.Transcript = wire.NewTranscript(reader.texts, reader.reports, inHistory, reader.turn)
 	return result
 }
 
@@ -127,6 +127,8 @@ func (r *transcriptReader) addContent(value, containerMetadata gjson.Result, fro
 		case part.Kind == wire.PartThought && !fromUser:
 		case isFile:
 			r.addText("(file "+cmp.Or(part.Filename, part.MediaType, "without a name")+")", fromUser)
+		case fromUser && part.IsData():
+			r.addText(cmp.Or(frameworks.ConfirmationSummary(string(part.Content)), string(part.Content)), fromUser)
 		case fromUser || part.IsData():
 			r.addText(string(part.Content), fromUser)
 		default:

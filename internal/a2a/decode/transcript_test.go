@@ -49,6 +49,22 @@ func TestTranscriptsOfRecordedTasks(t *testing.T) {
 	}
 }
 
+func TestOutcomeOfAnApprovedCallFollowsItsApproval(t *testing.T) {
+	const call = `{"id": "1", "name": "refund", "args": {"order": 17}}`
+	task := `{"id": "t", "status": {"state": "working"}, "history": [
+		{"messageId": "a", "role": "user", "parts": [{"text": "Refund"}]},
+		{"role": "agent", "parts": [{"data": ` + call + `, "metadata": {"adk_type": "function_call"}}]},
+		{"role": "agent", "parts": [{"metadata": {"adk_type": "function_call"},
+			"data": {"id": "2", "name": "adk_request_confirmation", "args": {"originalFunctionCall": ` + call + `}}}]},
+		{"messageId": "b", "role": "user",
+			"parts": [{"data": {"id": "2", "name": "adk_request_confirmation", "response": {"confirmed": true}}}]},
+		{"role": "agent", "parts": [{"metadata": {"adk_type": "function_response"},
+			"data": {"id": "1", "name": "refund", "response": {"state": "refunded"}}}]}]}`
+
+	assert.Equal(t, "the transcript", outline(task),
+		[]string{"user: Refund", `refund{"order":17}`, "user: approved", `refund{"order":17} {"state": "refunded"}`})
+}
+
 func TestTokensAreReadOnlyIfAllCountsAreValid(t *testing.T) {
 	cases := map[string]struct {
 		usage string

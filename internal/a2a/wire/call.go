@@ -31,8 +31,8 @@ type Call struct {
 
 	// Arguments is the JSON of the call's arguments. They can be large and private, so only a transcript has them.
 	Arguments []byte
-	// Position is the number of a transcript's texts that precede the call's first report.
-	Position int
+	// Position is the number of a transcript's texts before the call's latest report, and FirstPosition before its first.
+	Position, FirstPosition int
 }
 
 // CallKey connects the reports of one call.

@@ -69,6 +69,7 @@ func mergeReports(reports []ToolReport) []Call {
 	for _, report := range reports {
 		next := report.Call
 		next.FirstTurn = next.Turn
+		next.FirstPosition = next.Position
 		if next.Name == "" {
 			continue
 		}
@@ -116,7 +117,7 @@ func (c Call) isContinuedBy(next Call) bool {
 func (c Call) advance(next Call) Call {
 	next.FirstTurn = c.FirstTurn
 	next.ReadOnly = c.ReadOnly
-	next.Position = c.Position
+	next.FirstPosition = c.FirstPosition
 	if c.Arguments != nil {
 		next.Arguments = c.Arguments
 	}

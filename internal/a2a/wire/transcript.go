@@ -3,6 +3,8 @@
 
 package wire
 
+import "slices"
+
 // Entry is one step of a task's conversation: a text, or a call of a tool.
 type Entry struct {
 	// FromUser is true for the text of a client's message.
@@ -13,11 +15,16 @@ type Entry struct {
 	Call *Call
 }
 
-// NewTranscript puts each reported call among the texts, at its Position. The first inHistory reports are those of the
-// task's history.
-func NewTranscript(texts []Entry, reports []ToolReport, inHistory int) []Entry {
+// NewTranscript puts the reported calls among the texts. The first inHistory reports are those of the task's history,
+// which has lastTurn user messages.
+func NewTranscript(texts []Entry, reports []ToolReport, inHistory, lastTurn int) []Entry {
 	markSignInPlaceholders(reports, inHistory)
-	calls := mergeReports(reports)
+
+	var calls []Call
+	for _, call := range mergeReports(reports) {
+		calls = append(calls, placeCall(call, lastTurn, len(texts))...)
+	}
+	slices.SortStableFunc(calls, func(a, b Call) int { return a.Position - b.Position })
 
 	transcript := make([]Entry, 0, len(texts)+len(calls))
 	placed := 0
@@ -28,4 +35,25 @@ func NewTranscript(texts []Entry, reports []ToolReport, inHistory int) []Entry {
 	}
 
 	return append(transcript, texts[placed:]...)
+}
+
+// placeCall returns a call with the Position at which it has begun. One that has waited for a reply appears twice, so
+// that its outcome follows that reply.
+func placeCall(call Call, lastTurn, lastPosition int) []Call {
+	first := call
+	first.Position = call.FirstPosition
+
+	// ADK 2.17 doesn't report a call again when it starts after its approval.
+	if call.Stage == CallAwaitingApproval && call.Turn < lastTurn {
+		call.Stage = CallStarted
+		call.Position = lastPosition
+		return []Call{first, call}
+	}
+	if !call.AskedForApproval || call.Turn == call.FirstTurn {
+		return []Call{first}
+	}
+
+	first.Stage = CallAwaitingApproval
+	first.Result = nil
+	return []Call{first, call}
 }

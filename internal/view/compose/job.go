@@ -176,6 +176,9 @@ func (r Retry) checkRetryable(d *v1alpha1.Delegation) error {
 		return fmt.Errorf("%s %w", d.Name, ErrInProgress)
 	case !d.Status.Phase.Retryable():
 		return fmt.Errorf("%s is %s, and only failed jobs can be retried. %s", d.Name, d.Status.Phase, rerun)
+	case d.Spec.Cancel && d.Labels[v1alpha1.ScheduleLabel] != "":
+		return fmt.Errorf("%s was canceled, which is final. To find or start the run that replaces it: %s --current-template",
+			d.Name, r.Prompt.Command("retry", d))
 	case d.Spec.Cancel:
 		return fmt.Errorf("%s was canceled, which is final. %s", d.Name, rerun)
 	case record.Read(d).HasPendingDone():

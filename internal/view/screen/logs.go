@@ -44,7 +44,7 @@ func LogEntries(task *wire.Task) []LogEntry {
 	for i, step := range task.Transcript {
 		switch {
 		case step.Call != nil:
-			entries[i] = newCallEntry(*step.Call, len(task.UserMessages))
+			entries[i] = newCallEntry(*step.Call)
 		case step.FromUser:
 			entries[i] = LogEntry{Type: logUser, Text: step.Text}
 		default:
@@ -67,7 +67,7 @@ func CallOutcomes(entries []LogEntry) []LogEntry {
 	return calls
 }
 
-func newCallEntry(call wire.Call, lastTurn int) LogEntry {
+func newCallEntry(call wire.Call) LogEntry {
 	entry := LogEntry{Type: logCall, ID: call.ID, Tool: call.Name, Arguments: asJSON(call.Arguments)}
 
 	switch {
@@ -75,7 +75,7 @@ func newCallEntry(call wire.Call, lastTurn int) LogEntry {
 		entry.Outcome = "question" // its result is a user's message
 	case call.Stage == wire.CallRejected:
 		entry.Outcome = "rejected"
-	case call.Stage == wire.CallAwaitingApproval && call.Turn == lastTurn:
+	case call.Stage == wire.CallAwaitingApproval:
 		entry.Outcome = "awaiting approval"
 	case call.Stage != wire.CallReturned:
 		entry.Outcome = "open"

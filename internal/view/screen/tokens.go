@@ -5,7 +5,6 @@ package screen
 
 import (
 	"fmt"
-	"strconv"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
@@ -32,10 +31,21 @@ func Tokens(d *v1alpha1.Delegation) string {
 	return join("; ", latest, earlier)
 }
 
-// totalTokens returns the table cell with the tokens of a job's latest task.
+// totalTokens returns the table cell with the tokens of all of a job's tasks. A plus follows if one hasn't reported any.
 func totalTokens(d *v1alpha1.Delegation) string {
-	if d.Status.Tokens.Total == 0 {
-		return "-"
+	total := d.Status.Tokens.Total
+	isPartial := total == 0 && d.Status.TaskID != ""
+	for _, retry := range d.Status.RetryHistory {
+		total += retry.Tokens.Total
+		isPartial = isPartial || (retry.Tokens.Total == 0 && retry.TaskID != "")
 	}
-	return strconv.FormatInt(d.Status.Tokens.Total, 10)
+
+	switch {
+	case total == 0:
+		return "-"
+	case isPartial:
+		return fmt.Sprintf("%d+", total)
+	default:
+		return fmt.Sprint(total)
+	}
 }

@@ -74,3 +74,14 @@ func runToActOn(runs []*v1alpha1.Delegation, reason v1alpha1.Reason) *v1alpha1.D
 	}
 	return nil
 }
+
+// RerunStep returns the alternative to a retry of a schedule's failed run. It is the zero value for any other job.
+func RerunStep(p Prompt, d *v1alpha1.Delegation) Step {
+	hasFailed := record.IsFinished(d) && record.CanRetry(d) && !record.IsDeclined(d)
+	if !hasFailed || d.Labels[v1alpha1.ScheduleLabel] == "" {
+		return Step{}
+	}
+
+	return Step{"A retry sends the same message. If you have fixed the schedule, repeat the run with its template instead",
+		p.Command("retry", d) + " --current-template"}
+}

@@ -102,6 +102,15 @@ async def test_a_lost_answer_fails_the_task_although_the_agent_handles_errors(se
     assert (len(keys), len(model.requests), host.results) == (1, 1, [])
 
 
+async def test_the_failure_after_a_lost_answer_names_the_error_and_its_status(serve, framework):
+    pay, _ = payer(raises(status_error(504)))
+    host = await serve(framework.agent(Model(PAY), [pay]))
+
+    await host.send()
+
+    host.assert_failed("a call of pay: HTTPStatusError 504")
+
+
 @pytest.mark.parametrize(("mark", "error"), [(read_only, TimeoutError()), (unmarked, status_error(402))])
 async def test_the_model_gets_a_refusal_and_a_read_only_tools_lost_answer(serve, framework, mark, error):
     pay, _ = payer(raises(error), mark)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
@@ -183,6 +184,18 @@ func TestLogsHideTheSecretsOfAConversation(t *testing.T) {
 		awaitPermission(t, s, "viewer", "delegations")
 
 		ran := expectOutput(t, s, "logs pay --yes --as viewer", exitSuccess, "only the names and outcomes")
+
+		assert.Equal(t, "the output", collapseSpaces(ran.Stdout), "call pay succeeded")
+	})
+
+	t.Run("so does everybody once the Secret has changed", func(t *testing.T) {
+		s := s.In(t)
+		harness.Eventually(t, harness.Patience, "a later second than that of the send", func(context.Context) (bool, string) {
+			return time.Since(s.Get("pay").Status.StartTime.Time) > time.Second, ""
+		})
+		s.Kubectl("patch", "secret", "bank", "-p", `{"stringData": {"pin": "correct horse"}}`)
+
+		ran := expectOutput(t, s, "logs pay --yes", exitSuccess, `secret "bank" has changed`)
 
 		assert.Equal(t, "the output", collapseSpaces(ran.Stdout), "call pay succeeded")
 	})

@@ -23,11 +23,11 @@ def interruption(titles: Iterable[str]) -> str:
     return f"The agent restarted during {steps}, which isn't marked as read-only or idempotent"
 
 
-def describe_error(error: Exception) -> str:
+def describe_error(error: BaseException) -> str:
     """Returns the cause of a failure.
 
-    An error's text can quote an API key or a URL with a password. So this returns only the error's type, and the plain
-    words of a model provider's explanation, which the OpenAI client keeps in `body`.
+    An error's text can quote an API key or a URL with a password. So this returns only the error's type, and either
+    the plain words of a model provider's explanation, which the OpenAI client keeps in `body`, or the HTTP status.
     """
     if isinstance(error, TaskError):
         return str(error)
@@ -36,6 +36,8 @@ def describe_error(error: Exception) -> str:
     match getattr(error, "body", None):
         case {"message": str(explanation)}:
             cause += ": " + " ".join(word if _is_plain(word) else "***" for word in explanation.split())
+        case _ if isinstance(status := getattr(getattr(error, "response", None), "status_code", None), int):
+            cause += f" {status}"
 
     return f"{cause} (see the agent's log)"
 

@@ -48,7 +48,8 @@ async def _call_tool(
     try:
         return await call_tool(session, name, arguments, *args, **options)
     except BaseException as error:  # both frameworks cancel this call if the connection's own task fails
-        step.is_unanswered = step.is_unanswered or not _is_refusal(error)
+        if step.lost_by is None and not _is_refusal(error):
+            step.lost_by = error
         raise
 
 

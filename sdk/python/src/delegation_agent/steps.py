@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 
-from .errors import interruption
+from .errors import describe_error, interruption
 from .lost_answers import is_lost_answer
 from .marks import Mark
 from .run import Run, current_run
@@ -31,7 +31,7 @@ class Step:
     has_stable_id: bool = True  # the id is the same after a restart
 
     has_asked: bool = False  # it has ended with a question, and starts again after the reply
-    is_unanswered: bool = False
+    lost_by: BaseException | None = None  # the first error that has left it without an answer
     has_reached_mcp_server: bool = False
 
     @classmethod
@@ -39,13 +39,15 @@ class Step:
         return cls(call_id, call_title(tool), mark, is_call=True, has_stable_id=has_stable_id)
 
     def note_error(self, error: BaseException) -> None:
-        self.is_unanswered = self.is_unanswered or is_lost_answer(error)
+        if self.lost_by is None and is_lost_answer(error):
+            self.lost_by = error
 
     @property
     def doubt(self) -> str | None:
         """An idempotent call is in doubt too, because the model's next one would have another key."""
-        if self.is_call and self.is_unanswered and not self.mark.read_only:
-            return f"The agent got no answer to {self.title}. Check whether that work was done."
+        if self.is_call and self.lost_by is not None and not self.mark.read_only:
+            cause = describe_error(self.lost_by)
+            return f"The agent got no answer to {self.title}: {cause}. Check whether that work was done."
         return None
 
 
