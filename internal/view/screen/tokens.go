@@ -9,7 +9,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 )
 
-// Tokens describes what a job's tasks have used, as far as their agent has reported it. It is empty if nothing is known.
+// Tokens describes what a job's tasks have used, as far as their agent has reported it. It may be empty.
 func Tokens(d *v1alpha1.Delegation) string {
 	var latest, earlier string
 
@@ -31,7 +31,7 @@ func Tokens(d *v1alpha1.Delegation) string {
 	return join("; ", latest, earlier)
 }
 
-// totalTokens returns the table cell with the tokens of all of a job's tasks. A plus follows if one hasn't reported any.
+// totalTokens returns the table cell with the tokens of a job's tasks. A plus follows if one has reported none.
 func totalTokens(d *v1alpha1.Delegation) string {
 	total := d.Status.Tokens.Total
 	isPartial := total == 0 && d.Status.TaskID != ""

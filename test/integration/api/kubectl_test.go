@@ -49,7 +49,7 @@ func TestPrinterColumns(t *testing.T) {
 			wantRow:    "reconcile finance Working * Reading the ledger",
 		},
 		"get dlg --output=wide": {
-			wantHeader: "NAME AGENT PHASE AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS CONTINUES REFINES",
+			wantHeader: "NAME AGENT PHASE AGE SUMMARY REASON TASK MESSAGE-ID CONTEXT ATTEMPTS TOKENS CONTINUES REFINES",
 			wantRow:    "reconcile finance Working * Reading the ledger AtWork t-1 m-71-retry-1 c-09 2",
 		},
 		"get remoteagents": {
