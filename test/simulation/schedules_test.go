@@ -42,7 +42,7 @@ var scheduleScenarios = map[string]func(*world){
 			Schedule:                "0 2 * * *",
 			ConsecutiveFailureLimit: new(int32(2)),
 			Template: v1alpha1.DelegationTemplate{
-				Spec: a.newJob(script{Name: "report", Work: 20 * time.Minute, Failures: 1}),
+				Spec: a.newJob(script{Name: "report", Work: 20 * time.Minute, Failures: 2}),
 			},
 		})
 		sleepUntilJanuary(4, 9*time.Hour)
