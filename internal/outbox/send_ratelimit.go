@@ -40,7 +40,9 @@ func (dec jobDecision) requireAbsentSinceRateLimit() Step {
 // wasRateLimited reports whether a job's last attempt got a 429 from an agent at which only a lookup can tell more.
 func (dec *decision) wasRateLimited() bool {
 	wasRefused := dec.record.Delivery == record.NotAccepted && dec.hasLastError(wire.CodeTooManyRequests)
-	return wasRefused && !dec.record.IsReply() && dec.canLookUp() && !dec.Agent.Deduplicates
+	needsLookup := dec.canLookUp() && !dec.Agent.Deduplicates
+
+	return wasRefused && needsLookup && !dec.record.IsReply()
 }
 
 // followsOwnRateLimit reports whether this process has made that attempt, so that the record can't be outdated.
