@@ -122,6 +122,7 @@ var scheduleFields = map[string]fieldChange{
 	"concurrencyPolicy":             {patch: `"concurrencyPolicy":"Replace"`, acceptedOn: "schedule"},
 	"suspend":                       {patch: `"suspend":true`, acceptedOn: "schedule"},
 	"startingDeadlineSeconds":       {patch: `"startingDeadlineSeconds":1`, acceptedOn: "schedule"},
+	"consecutiveFailureLimit":       {patch: `"consecutiveFailureLimit":1`, acceptedOn: "schedule"},
 	"successfulRunsHistoryLimit":    {patch: `"successfulRunsHistoryLimit":0`, acceptedOn: "schedule"},
 	"failedRunsHistoryLimit":        {patch: `"failedRunsHistoryLimit":0`, acceptedOn: "schedule"},
 	"messageIdQualifier":            {patch: `"messageIdQualifier":"other"`},
@@ -160,6 +161,10 @@ var metadataFields = map[string]fieldChange{
 	},
 	v1alpha1.ScheduledTimeAnnotation: {
 		patch:      `"annotations":{"a2a.delegation.dev/scheduled-time":"2000-01-01T00:00:00Z"}`,
+		acceptedOn: "schedule",
+	},
+	v1alpha1.StoppedScheduleAnnotation: {
+		patch:      `"annotations":{"a2a.delegation.dev/stopped-schedule":"2000-01-01T00:00:00Z"}`,
 		acceptedOn: "schedule",
 	},
 	v1alpha1.HintAnnotation:        {patch: `"annotations":{"a2a.delegation.dev/hint":"now"}`, acceptedOn: everywhere},
