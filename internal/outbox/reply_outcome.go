@@ -224,6 +224,7 @@ func (dec replyDecision) planJobUpdate(result *CallResult) Step {
 		question.Reply = dec.newClaim()
 	}
 	dec.markReplied(marked, question)
+	question.Reply.Unconfirmed = result.Outcome == "" // see planMarkDone
 
 	// Derive the rest of the status in the same way as the job itself would.
 	jobDec := dec.decisionForJob(marked)

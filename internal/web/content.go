@@ -45,7 +45,7 @@ func (f file) Text() string {
 	if !utf8.Valid(f.content) || bytes.IndexByte(f.content, 0) >= 0 {
 		return ""
 	}
-	return string(f.content)
+	return strings.TrimPrefix(string(f.content), "\ufeff") // Excel begins a file with this byte order mark
 }
 
 // ImageType returns the media type if the content is an image that is safe to display, and "" otherwise.

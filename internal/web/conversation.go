@@ -27,6 +27,8 @@ type conversation struct {
 	Gaps   []gap
 	// Queue describes the job's position in the queue.
 	Queue string
+	// Check is set if a manager should have processed the job by now.
+	Check state.Step
 	// Batch counts the jobs for whose results the job waits, by their outcome.
 	Batch string
 	// Offer applies to the Delegation in the URL.
@@ -71,6 +73,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 		Gaps:      v.index.gapsAfter(summaries),
 		Queue:     v.queuePosition(named),
 		Batch:     screen.BatchProgress(job, v.index.find),
+		Check:     v.checkIfIgnored(named),
 		Offer:     v.offerActions(ctx, named, "conversation"),
 		Turns:     timeline(members, relatives),
 		Omitted:   omitted,
@@ -99,6 +102,7 @@ func (v *visit) conversationVersion(name string) pageVersion {
 	version := pageVersion{
 		name,
 		v.queuePosition(named),
+		v.checkIfIgnored(named),
 		v.index.gapsAfter(members),
 		screen.Timing(jobOf(named, members), coarseNow()),
 	}
@@ -115,6 +119,15 @@ func (v *visit) queuePosition(d *v1alpha1.Delegation) string {
 		return ""
 	}
 	return describeQueue(d, v.index.jobsAhead())
+}
+
+// checkIfIgnored looks at the other jobs only if this one is overdue.
+func (v *visit) checkIfIgnored(d *v1alpha1.Delegation) state.Step {
+	now := time.Now()
+	if !screen.IsIgnored(d, now) || state.BusyAgents(v.index.list(), now).Has(d.AgentKey()) {
+		return state.Step{}
+	}
+	return state.CheckManagerStep(v.prompt, d.Namespace)
 }
 
 // listConversation returns the jobs of a conversation, oldest first, each followed by its replies.

@@ -5,6 +5,7 @@ package web
 
 import (
 	"context"
+	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
@@ -38,7 +39,8 @@ func (v *visit) showSchedules(ctx context.Context) error {
 	page := schedules{Omitted: len(all) - len(shown)}
 	for _, s := range shown {
 		runs := v.index.lookUp(bySchedule, s.Name)
-		page.Rows = append(page.Rows, scheduleRow{DelegationSchedule: s, Runs: runs, Health: screen.ScheduleHealth(s, runs)})
+		health := screen.ScheduleHealth(s, runs, time.Now())
+		page.Rows = append(page.Rows, scheduleRow{DelegationSchedule: s, Runs: runs, Health: health})
 	}
 
 	return v.render("schedules", "Schedules", page)

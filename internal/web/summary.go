@@ -65,7 +65,7 @@ func summarizeMetadata(d *v1alpha1.Delegation) {
 }
 
 func summarizeStatus(s *v1alpha1.DelegationStatus) {
-	s.Results = v1alpha1.Results{}
+	s.Results = summarizeResults(s)
 	s.TaskMetadata = nil
 	s.Tools = nil
 	s.Delivery.EarlierResolutions = nil
@@ -83,6 +83,21 @@ func summarizeStatus(s *v1alpha1.DelegationStatus) {
 		s.RetryHistory[i].Tools = nil
 		s.RetryHistory[i].Questions = nil
 	}
+}
+
+// summarizeResults keeps what statements about a job depend on: whether its main result is whole, and any are missing.
+func summarizeResults(s *v1alpha1.DelegationStatus) v1alpha1.Results {
+	kept := v1alpha1.Results{OmittedArtifacts: s.OmittedArtifacts}
+
+	if main := s.FindArtifact(""); main != nil {
+		kept.Artifacts = []v1alpha1.ArtifactStatus{{
+			Name:      main.Name,
+			MediaType: main.MediaType,
+			Truncated: main.Truncated,
+			Expired:   main.Expired,
+		}}
+	}
+	return kept
 }
 
 func limitLabels(labels map[string]string) map[string]string {

@@ -187,17 +187,17 @@ func compareTurns(a, b turn) int {
 	return cmp.Compare(a.order, b.order)
 }
 
-// hideRepeatedReplies removes a job's record of a reply if the timeline already shows that reply as accepted.
+// hideRepeatedReplies removes a job's record of a reply if the timeline already shows that reply and its outcome.
 func hideRepeatedReplies(turns []turn) {
-	accepted := sets.New[types.UID]()
+	shown := sets.New[types.UID]()
 	for _, t := range turns {
-		if t.Status.Delivery.State == v1alpha1.DeliveryAccepted || t.IsUnsentRejection() {
-			accepted.Insert(t.UID)
+		if t.Status.Delivery.State == v1alpha1.DeliveryAccepted || t.IsUnsentRejection() || state.IsMarkedDone(t.Delegation) {
+			shown.Insert(t.UID)
 		}
 	}
 
 	for i, t := range turns {
-		if t.Reply != nil && accepted.Has(t.Reply.UID) {
+		if t.Reply != nil && shown.Has(t.Reply.UID) {
 			turns[i].Reply = nil
 		}
 	}

@@ -31,6 +31,19 @@ var errorScenarios = map[string]func(*world){
 		w.mustAwait(books, "pay", v1alpha1.ReasonCompleted)
 		a.expectTasks("pay", completed)
 	},
+	"late resend that fails too needs a decision, and no correction": func(w *world) {
+		a := w.setUp(traits{holdsResponse: true})
+		a.refuseMessages(http.StatusInternalServerError, 20*time.Minute)
+		a.submit(books, script{Name: "pay", Work: 2 * time.Minute})
+		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+		time.Sleep(6 * time.Minute)
+
+		w.run("kubectl delegation resolve -n books pay --resend --wait=false")
+		time.Sleep(15 * time.Second)
+
+		w.expectReason("pay", v1alpha1.ReasonRecovering)
+		w.mustAwait(books, "pay", v1alpha1.ReasonOutcomeUnknown)
+	},
 	"quick error of a gateway doesn't hide a task that appears later": func(w *world) {
 		a := w.setUp(traits{holdsResponse: true, storesLate: true})
 		a.submitBehindError(http.StatusBadGateway, v1alpha1.ReasonRecovering)

@@ -4,6 +4,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -19,10 +20,13 @@ import (
 var refinementSuffix = regexp.MustCompile(`(?:-refine-(\d{1,9}))+$`)
 
 // Refine makes d a refinement of target: it goes to the same agent, and its results are stored like the target's,
-// because they are likely to repeat them.
+// because they are likely to repeat them. Unless it has its own, it gets the target's TTL and deadline too.
 func Refine(d, target *v1alpha1.Delegation) {
 	d.Spec.AgentRef = target.Spec.AgentRef
 	d.Spec.Refines = []v1alpha1.DelegationReference{{Name: target.Name}}
+
+	d.Spec.TTLSecondsAfterFinished = cmp.Or(d.Spec.TTLSecondsAfterFinished, target.Spec.TTLSecondsAfterFinished)
+	d.Spec.ActiveDeadlineSeconds = cmp.Or(d.Spec.ActiveDeadlineSeconds, target.Spec.ActiveDeadlineSeconds)
 
 	d.Spec.Output = *target.Spec.Output.DeepCopy()
 	if d.Spec.Output.Store == v1alpha1.OutputConfigMap {

@@ -43,7 +43,7 @@ type Question struct {
 	Number int32
 	// Digest identifies the question.
 	Digest string
-	// Repeated is true if the task still asks a question to which the agent has received a reply.
+	// Repeated is true if the task still asks a question that has had a reply.
 	Repeated bool
 	// FromHistory is true if the agent sent no question, so that Text holds its latest messages instead.
 	FromHistory bool

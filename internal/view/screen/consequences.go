@@ -94,5 +94,8 @@ func ResolutionEffect(d *v1alpha1.Delegation, action v1alpha1.ResolutionAction) 
 	if action == v1alpha1.ResolutionAbandon && d.Spec.Continues != nil {
 		return resolutionEffects[action] + " You can then reply again."
 	}
+	if action == v1alpha1.ResolutionAdopt && d.Spec.Cancel {
+		return "The operator asks the agent to cancel that task."
+	}
 	return resolutionEffects[action]
 }

@@ -16,6 +16,8 @@ import (
 
 // This file says what the agent has received, as far as the status proves it.
 
+const mayHaveIt = "the agent may have it"
+
 // deliveryEvents returns the delivery of the latest message, or nothing if it has had no attempt.
 func deliveryEvents(d *v1alpha1.Delegation) []Event {
 	status := &d.Status
@@ -94,7 +96,7 @@ func describeDoubt(d *v1alpha1.Delegation) string {
 	case d.Status.Delivery.State == v1alpha1.DeliveryNotAccepted:
 		return "the agent hasn't accepted it"
 	default:
-		return "the agent may have it"
+		return mayHaveIt
 	}
 }
 

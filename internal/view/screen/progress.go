@@ -92,6 +92,8 @@ func activity(d *v1alpha1.Delegation) string {
 		return "waiting for the outcome of reply " + state.Claim(d).Name
 	case state.Claim(d) != nil && state.Claim(d).CancelsTask:
 		return "rejected by reply " + state.Claim(d).Name
+	case state.Claim(d) != nil && state.Claim(d).Unconfirmed:
+		return "reply " + state.Claim(d).Name + " is marked as done"
 	case state.Claim(d) != nil:
 		return "has the reply " + state.Claim(d).Name
 	case state.HasRepeatedQuestion(d):

@@ -12,19 +12,24 @@ import (
 // Reveal writes a mark, such as ␛ or ⟨U+202E⟩, for each character that a terminal or a browser would act on or not
 // show. The reader then sees that the text has more than its words. Line breaks and tabs stay.
 func Reveal(text string) string {
-	const controlPictures = 0x2400
+	const (
+		controlPictures = 0x2400
+		keycap          = "\ufe0f\u20e3" // turns the digit before it into an emoji
+	)
 
 	var out strings.Builder
 	out.Grow(len(text))
 
+	text = strings.ReplaceAll(text, "\r\n", "\n")
+
 	var previous rune
-	for _, r := range strings.ReplaceAll(text, "\r\n", "\n") {
+	for i, r := range text {
 		switch {
 		case r == '\n', r == '\t':
 			out.WriteRune(r)
 		case r < ' ':
 			out.WriteRune(controlPictures + r)
-		case isInvisible(r) && !shapesCharacter(previous, r):
+		case isInvisible(r) && !shapesCharacter(previous, r) && !strings.HasPrefix(text[i:], keycap):
 			fmt.Fprintf(&out, "⟨%U⟩", r)
 		default:
 			out.WriteRune(r)

@@ -15,6 +15,7 @@ func TestRevealMarksWhatAReaderWouldNotSee(t *testing.T) {
 		"ok\U000e0041\u3164\u200d": "ok⟨U+E0041⟩⟨U+3164⟩⟨U+200D⟩",
 		"⚠\ufe0f می\u200cرود":      "⚠\ufe0f می\u200cرود",
 		"⚠\ufe0f\ufe0f\U000e0100":  "⚠\ufe0f⟨U+FE0F⟩⟨U+E0100⟩",
+		"1\ufe0f\u20e3 2\ufe0f":    "1\ufe0f\u20e3 2⟨U+FE0F⟩",
 		"\xff":                     "\ufffd",
 	} {
 		if got := Reveal(text); got != want {

@@ -35,7 +35,7 @@ func Schedule(
 		{"Cron", s.Spec.Schedule},
 		{"Time zone", zoneName(s)},
 		{"Agent", qualifiedAgentName(s.Spec.Template.Spec.AgentRef, s.Namespace)},
-		{"Health", describeHealth(s, runs)},
+		{"Health", describeHealth(s, runs, now)},
 		{"Status", scheduleStatus(s)},
 		{"Next run", cmp.Or(NextRun(s), "none")},
 		{"Last success", optionalTime(s.Status.LastSuccessfulTime, now)},
@@ -45,6 +45,10 @@ func Schedule(
 	if len(runs) > 0 {
 		options := ListOptions{Width: width, JobsAhead: state.JobsAhead(all, now), Now: now}
 		text += "\n" + List(runs[:min(len(runs), recentRuns)], options)
+	}
+
+	if state.IsOverdue(s, now) {
+		return text + formatStep(state.CheckManagerStep(prompt, s.Namespace), width)
 	}
 
 	for _, step := range state.NextScheduleSteps(prompt, s, runs, all) {
@@ -70,9 +74,9 @@ func zoneName(s *v1alpha1.DelegationSchedule) string {
 }
 
 // describeHealth omits a cause that is the Ready condition's message, because scheduleStatus has that.
-func describeHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) string {
-	health := ScheduleHealth(s, runs)
-	if meta.IsStatusConditionFalse(s.Status.Conditions, v1alpha1.ConditionReady) {
+func describeHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation, now time.Time) string {
+	health := ScheduleHealth(s, runs, now)
+	if meta.IsStatusConditionFalse(s.Status.Conditions, v1alpha1.ConditionReady) && !state.IsOverdue(s, now) {
 		return health.Label
 	}
 

@@ -4,7 +4,9 @@
 package screen
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
@@ -24,7 +26,7 @@ type Health struct {
 }
 
 // ScheduleHealth returns the health of a schedule. runs holds its runs and their replies, newest first.
-func ScheduleHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) Health {
+func ScheduleHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation, now time.Time) Health {
 	ready := meta.FindStatusCondition(s.Status.Conditions, v1alpha1.ConditionReady)
 	holdUp := describeHoldUp(s, runs)
 
@@ -33,10 +35,15 @@ func ScheduleHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation)
 		return Health{Kind: "Suspended", Label: "Suspended"}
 	case ready == nil || s.Status.ObservedGeneration != s.Generation:
 		return Health{Kind: "Pending", Label: "Not checked yet"}
+	case state.IsOverdue(s, now):
+		cause := "the run of " + NextRun(s) + " hasn't started; is a manager running?"
+		return Health{Kind: "Warning", Label: "Overdue", Cause: cause}
 	case meta.IsStatusConditionFalse(s.Status.Conditions, v1alpha1.ConditionReady):
 		return Health{Kind: "Warning", Label: "Needs attention", Cause: ready.Message}
 	case holdUp != "":
 		return Health{Kind: "Warning", Label: "Runs are held up", Cause: holdUp}
+	case areRunsReplaced(s, runs):
+		return Health{Kind: "Warning", Label: "Runs don't finish", Cause: "the last runs were canceled by their successors"}
 	case lastRunFailed(s, runs):
 		return Health{Kind: "Failed", Label: "Last run failed"}
 	case hasWaitingRun(runs):
@@ -54,11 +61,56 @@ func describeHoldUp(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation)
 		return join(": ", "a due run can't start until "+name+" ends", runProblem(state.MapByName(runs)[name]))
 	}
 
+	if backlog := describeBacklog(runs); backlog != "" {
+		return backlog
+	}
+
 	latest := slices.IndexFunc(runs, func(d *v1alpha1.Delegation) bool { return d.Spec.Continues == nil })
 	if latest < 0 || runProblem(runs[latest]) == "" {
 		return ""
 	}
 	return "run " + runs[latest].Name + " is waiting: " + runProblem(runs[latest])
+}
+
+// describeBacklog is empty unless several runs wait for their turn at the agent. A single one is ordinary.
+func describeBacklog(runs []*v1alpha1.Delegation) string {
+	var queued int
+	var oldestRunning string
+	for _, run := range runs {
+		if state.IsQueued(run) && !state.IsNew(run) {
+			queued++
+		} else if run.Spec.Continues == nil && state.MayBeAtAgent(run) {
+			oldestRunning = run.Name
+		}
+	}
+
+	switch {
+	case queued < 2:
+		return ""
+	case oldestRunning == "":
+		return fmt.Sprintf("%d runs are queued at the agent", queued)
+	default:
+		return fmt.Sprintf("%d runs are queued, and %s hasn't ended", queued, oldestRunning)
+	}
+}
+
+// areRunsReplaced reports whether the Replace policy has canceled the last two runs that have ended.
+func areRunsReplaced(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) bool {
+	if s.Spec.ConcurrencyPolicy != v1alpha1.ConcurrencyReplace {
+		return false
+	}
+
+	replaced := 0
+	for _, run := range runs {
+		if run.Spec.Continues != nil || !record.IsFinished(run) {
+			continue
+		}
+		if run.Status.Phase != v1alpha1.PhaseCanceled || !run.Spec.Cancel || run.Spec.CanceledBy != "" {
+			break
+		}
+		replaced++
+	}
+	return replaced >= 2
 }
 
 // runProblem returns what holds up an unfinished run, apart from a question. run may be nil.

@@ -150,7 +150,7 @@ func questionEvents(q *v1alpha1.Question) []Event {
 
 func replyEvent(reply *v1alpha1.Reply) Event {
 	who := reply.Name + " by " + state.UserName(reply.Author)
-	if reply.Time == nil {
+	if reply.Time == nil || reply.Unconfirmed {
 		who += ", not confirmed by the agent"
 	} else if reply.CancelsTask {
 		who += ", which cancels the task"

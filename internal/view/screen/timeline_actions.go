@@ -73,6 +73,17 @@ func requestEvents(d *v1alpha1.Delegation) []Event {
 	return events
 }
 
+// DescribePendingResolution names the author and the choice of a resolution that hasn't taken effect, or returns "".
+func DescribePendingResolution(d *v1alpha1.Delegation) string {
+	wanted := state.UnappliedResolution(d)
+	if wanted == nil {
+		return ""
+	}
+
+	choice := describeChoice(wanted.Action, wanted.TaskID)
+	return joinLines(state.UserName(wanted.Author) + " has chosen " + choice + ", which hasn't taken effect")
+}
+
 // addCancellation adds spec.cancel, which a user can also set after a failure.
 func addCancellation(events []Event, d *v1alpha1.Delegation) []Event {
 	if !d.Spec.Cancel {

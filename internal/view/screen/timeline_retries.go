@@ -41,6 +41,11 @@ func earlierEvents(d *v1alpha1.Delegation, earlier *v1alpha1.RetryRecord) []Even
 	if first := earlier.FirstAttemptTime; first != nil {
 		sent := sendEvent(d, first.Time, earlier.TaskID != "")
 		sent.IsOfEarlierMessage = true
+
+		wasUnknown := earlier.Reason == v1alpha1.ReasonAbandoned || earlier.Reason == v1alpha1.ReasonOutcomeUnknown
+		if wasUnknown && earlier.TaskID == "" {
+			sent.Text = mayHaveIt
+		}
 		events = append(events, sent)
 	}
 	for i := range earlier.Questions {

@@ -117,6 +117,9 @@ func DescribeFinalReply(job *v1alpha1.Delegation, q *v1alpha1.Question) string {
 	if q.CancelsTask() {
 		return "Nothing was sent, and the operator cancels the task"
 	}
+	if q.Reply.Unconfirmed {
+		return "A user has marked it as done, and " + AgentName(job) + " hasn't confirmed it"
+	}
 	return AgentName(job) + " has the reply"
 }
 

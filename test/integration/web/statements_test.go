@@ -207,7 +207,7 @@ var deliveryCases = map[string]struct {
 		wantTasks: 1,
 		want:      []string{"the agent may have it", "admin chose Abandon"},
 	},
-	"a resolution stays in the timeline after a retry": {
+	"a doubt and its resolution stay in the timeline after a retry": {
 		given: func(d *delivery) {
 			d.becomeUnknownWithoutTask()
 			d.run("resolve", "--abandon")
@@ -215,7 +215,7 @@ var deliveryCases = map[string]struct {
 			d.complete()
 		},
 		wantTasks: 1,
-		want:      []string{"admin chose Abandon", "admin requested a retry", "after Abandoned"},
+		want:      []string{"the agent may have it", "admin chose Abandon", "admin requested a retry", "after Abandoned"},
 	},
 	"resolutions before and after a retry stay in order": {
 		given: func(d *delivery) {
