@@ -63,7 +63,7 @@ func (f file) Table() [][]string {
 		return nil
 	}
 
-	rows, err := csv.NewReader(bytes.NewReader(f.content)).ReadAll()
+	rows, err := csv.NewReader(strings.NewReader(f.Text())).ReadAll()
 	if err != nil || len(rows) == 0 {
 		return nil
 	}

@@ -46,6 +46,14 @@ func TestCSVWithAnExcessCellIsNotShownAsATable(t *testing.T) {
 	}
 }
 
+func TestByteOrderMarkOfACSVIsNoPartOfItsFirstCell(t *testing.T) {
+	fromExcel := file{Name: "a.csv", content: []byte("\ufeffpayee\nACME\n")}
+
+	if got := fromExcel.Table()[0][0]; got != "payee" {
+		t.Errorf("the first cell is %q, want payee", got)
+	}
+}
+
 func TestRepeatedJSONKeyIsShownTwice(t *testing.T) {
 	ambiguous := file{Name: "a.json", content: []byte(`{"pay":5,"pay":900}`)}
 

@@ -106,8 +106,8 @@ func TestScheduleShowsFailedRunsAndPromisesNoBlockedRun(t *testing.T) {
 	for name, ready := range map[string]string{"blocked": "False", "failing": "True"} {
 		s.Create(s.Schedule("30 6 * * *", s.Delegation(name).Build()))
 		s.Kubectl("patch", "delegationschedule", name, "--subresource=status", "--type=merge", "-p",
-			fmt.Sprintf(`{"status":{"nextScheduleTime":"2026-01-02T06:30:00Z",
-			"nextLocalTime":"2026-01-02T06:30:00Z","observedGeneration":1,"conditions":[
+			fmt.Sprintf(`{"status":{"nextScheduleTime":"2126-01-02T06:30:00Z",
+			"nextLocalTime":"2126-01-02T06:30:00Z","observedGeneration":1,"conditions":[
 			{"type":"Ready","status":%q,"reason":"Any","message":"the cause","lastTransitionTime":"2026-01-01T00:00:00Z"}]}}`, ready))
 	}
 	s.createWithStatus(s.Delegation("failing-1"), v1alpha1.PhaseFailed, v1alpha1.ReasonFailed, "")
@@ -115,7 +115,7 @@ func TestScheduleShowsFailedRunsAndPromisesNoBlockedRun(t *testing.T) {
 
 	expectPageText(t, s.linkOf("anna")("schedules"),
 		"blocked Needs attention", "Agent finance the cause",
-		"failing Last run failed", "Next run due 2026-01-02 06:30 UTC", "Failed failing-1")
+		"failing Last run failed", "Next run due 2126-01-02 06:30 UTC", "Failed failing-1")
 }
 
 func TestTimelineHasEarlierFailuresAndTheTaskThatAReplyStarted(t *testing.T) {

@@ -357,7 +357,7 @@ export default {
     await type('radio', 'adopt', ' ');
     await page.keyboard.press('ArrowUp');
     await enter('button', 'Decide');
-    await see(page, 'Decided: Abandon');
+    await see(page, 'anna has chosen Abandon');
 
     await enter('link', 'Agents');
     await see(page, /Not ready|Unreachable/);
