@@ -19,6 +19,8 @@ type fakeAgent struct {
 	accepted []*acceptedMessage
 	// unresolved has the messageIds whose outcome a deduplicating agent has lost, and since when it holds them.
 	unresolved map[string]time.Duration
+	// everUnresolved has those messageIds for the checks, even after the agent has lost its store.
+	everUnresolved []string
 	// oldestCredentials is the oldest version of the credentials that it accepts.
 	oldestCredentials int
 	// store counts the stores that it has lost.
@@ -295,6 +297,7 @@ func (a *fakeAgent) loseOutcome(messageID string) {
 		a.unresolved = map[string]time.Duration{}
 	}
 	a.unresolved[messageID] = a.sim.elapsed
+	a.everUnresolved = append(a.everUnresolved, messageID)
 }
 
 // isUnresolved reports whether the agent holds a messageId and can't tell its outcome.

@@ -140,7 +140,7 @@ func (s *sim) retryAfter(task *fakeTask) *acceptedMessage {
 
 // wasUnresolved reports whether an agent has ever lost the outcome of a messageId.
 func (s *sim) wasUnresolved(messageID string) bool {
-	return slices.ContainsFunc(s.agents, func(agent *fakeAgent) bool { return agent.unresolved[messageID] != 0 })
+	return slices.ContainsFunc(s.agents, func(agent *fakeAgent) bool { return slices.Contains(agent.everUnresolved, messageID) })
 }
 
 // task returns the task with an id at any endpoint, or nil if there is none.
