@@ -229,7 +229,7 @@ test-simulation: ## Run the simulations of the decision and of the manager side 
 simulate-schedules:
 	go test -vet=off -count=1 -timeout=90m -v -run 'TestRandomSchedules$$' ./test/simulation -seed=$(SIMULATION_SEED) -duration=$(SIMULATION_TIME)
 simulate-scenarios:
-	go -C test/simulation test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$' -seed=$(SIMULATION_SEED) -seeds=10
+	go -C test/simulation test -vet=off -count=1 -timeout=90m -run 'TestScenarios$$|TestStatements' -seed=$(SIMULATION_SEED) -seeds=10
 simulate-decision:
 	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=90m -cpu=1 -v -run 'TestSimulation$$' ./internal/outbox/simulation -seed=$(SIMULATION_SEED) -schedules=60000
 

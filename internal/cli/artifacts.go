@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -35,7 +34,7 @@ To print only the main result, use kubectl delegation result.
 others still are, and the exit code is 1. For several jobs, results are named DELEGATION/NAME.
 
 A file keeps the agent's name for it, without directories and unsafe characters. -o prints its stored name, which is
-ASCII. --show takes either name, and --from-artifact takes the stored one.
+ASCII. --show and --from-artifact take either name.
 
 Results in a bucket are read with your own AWS_* variables or AWS profile, from the server that the manager used.
 AWS_ENDPOINT_URL overrides that server.
@@ -116,12 +115,6 @@ func (a *artifactsCommand) suggestCommands(job *v1alpha1.Delegation, all []artif
 
 	if main, ok := findArtifact(all, job.Status.Result.Artifact); ok {
 		a.note("To print the main result, %s: %s", main.fileName, a.prompt.Command("result", job))
-	}
-
-	own := all[:len(job.Status.Artifacts)]
-	if at := slices.IndexFunc(own, func(e artifact) bool { return e.fileName != e.Name }); at >= 0 {
-		a.note("--from-artifact takes stored names, such as %s for %s. To list them, add -o name.",
-			own[at].Name, own[at].fileName)
 	}
 }
 

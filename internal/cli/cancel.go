@@ -119,7 +119,13 @@ func (p *plugin) cancelOne(ctx context.Context, d *v1alpha1.Delegation, author s
 		p.note("%s is Unknown, so the operator has no task to cancel. To end it: %s (--adopt TASK | --done | --abandon)",
 			d.Name, p.prompt.Command("resolve", d))
 	}
-	return p.patch(ctx, d, compose.Cancel(d, author), "canceling")
+
+	err := p.patch(ctx, d, compose.Cancel(d, author), "canceling")
+	if err != nil && compose.IsCanceled(ctx, p.client, d) {
+		p.note("%s is already canceled", d.Name)
+		return nil
+	}
+	return err
 }
 
 // currentAuthor returns the user's name, or "" in a dry run that makes no write.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/kube/inherit"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
@@ -42,6 +43,7 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 	compose.Refine(&d.Delegation, target)
 	d.Labels = inherit.Labels(target.Labels, d.Labels)
 	if d.Name == "" {
+		d.namesake = target
 		d.Name, _, err = compose.FindRefinementName(ctx, d.client, target, "")
 		if err != nil {
 			return err
@@ -59,5 +61,20 @@ func (d *draft) submitRefinement(ctx context.Context, args []string) error {
 	if !record.IsFinished(target) {
 		d.note("%s is not done; this is sent once it is.", target.Name)
 	}
+	return d.submit(ctx)
+}
+
+// submitUnderNextName continues after another command has taken a refinement's default name.
+func (d *draft) submitUnderNextName(ctx context.Context, object *v1alpha1.Delegation) error {
+	name, exists, err := compose.FindRefinementName(ctx, d.client, d.namesake, d.Spec.MessageID)
+	if err != nil {
+		return err
+	}
+	if exists {
+		object.Name = name
+		return d.followExisting(ctx, object)
+	}
+
+	d.Name = name
 	return d.submit(ctx)
 }

@@ -6,6 +6,7 @@ package results
 import (
 	"cmp"
 	"path"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -102,4 +103,17 @@ func keepVisible(name string) string {
 
 func isVisible(r rune) bool {
 	return !unicode.In(r, unicode.Cc, unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point)
+}
+
+// Find returns a job's result by its stored name or by its name in [FileNames], or nil. "" selects the main result.
+func Find(status *v1alpha1.DelegationStatus, name string) *v1alpha1.ArtifactStatus {
+	if stored := status.FindArtifact(name); stored != nil {
+		return stored
+	}
+
+	entries := List(status.Results)
+	if at := slices.Index(FileNames(entries), name); at >= 0 {
+		return status.FindArtifact(entries[at].Name)
+	}
+	return nil
 }

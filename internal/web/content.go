@@ -8,8 +8,9 @@ import (
 	"cmp"
 	"encoding/csv"
 	"encoding/json"
+	"html/template"
 	"image"
-	_ "image/gif" // registers the formats that are displayed inline
+	_ "image/gif"
 	_ "image/jpeg"
 	_ "image/png"
 	"path"
@@ -72,6 +73,14 @@ func (f file) Table() [][]string {
 	}
 
 	return rows
+}
+
+// Cell returns the HTML of a cell of Table.
+func (f file) Cell(text string) template.HTML {
+	if f.isResult {
+		return template.HTML(typography.Replace(escape(text)))
+	}
+	return template.HTML(escape(text))
 }
 
 // Host returns the host of the file's URL, or "" if it isn't safe to link to.

@@ -29,8 +29,7 @@ type conversation struct {
 	Queue string
 	// Check is set if a manager should have processed the job by now.
 	Check state.Step
-	// Batch counts the jobs for whose results the job waits, by their outcome.
-	Batch string
+	Batch screen.Batch
 	// Offer applies to the Delegation in the URL.
 	Offer offer
 	Turns []turn
@@ -72,7 +71,7 @@ func (v *visit) showConversation(ctx context.Context) error {
 		Latest:    laterRevision(job, summaries),
 		Gaps:      v.index.gapsAfter(summaries),
 		Queue:     v.queuePosition(named),
-		Batch:     screen.BatchProgress(job, v.index.find),
+		Batch:     screen.ReadBatch(job, v.index.find),
 		Check:     v.checkIfIgnored(named),
 		Offer:     v.offerActions(ctx, named, "conversation"),
 		Turns:     timeline(members, relatives),
@@ -107,7 +106,7 @@ func (v *visit) conversationVersion(name string) pageVersion {
 		screen.Timing(jobOf(named, members), coarseNow()),
 	}
 	if state.WaitsForJobs(named) {
-		version = append(version, v.index.changes.Load()) // the index doesn't know which jobs those are
+		version = append(version, v.index.changes.Load())
 	}
 	version.addDelegations(members...)
 	return version

@@ -98,6 +98,6 @@ func describeRefusal(err error) string {
 	if _, reason, byPolicy := strings.Cut(err.Error(), " denied request: "); byPolicy {
 		return reason
 	}
-	return err.Error() + ". Ask an administrator: a reply requires the delegation-operator-approver role, " +
-		"and all other actions require the edit role."
+	return "Ask an administrator: a reply requires the delegation-operator-approver role, " +
+		"and all other actions require the edit role. The cluster says: " + err.Error()
 }

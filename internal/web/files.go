@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"path"
 	"strconv"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -44,12 +45,14 @@ type file struct {
 	URL string
 	// Problem explains why the content is missing.
 	Problem string
-	// Unsent replaces Problem for an input that has no content because its message wasn't sent.
-	Unsent string
+	// Note replaces Problem for an input that has nothing to display, as before its message is sent.
+	Note string
 	// Warning describes results that weren't stored. An entry with a warning has no other fields.
 	Warning string
 	// Markdown is the rendered content of a result. It is empty if the content is displayed literally.
 	Markdown template.HTML
+	// Unformatted is true for Markdown that exceeds a limit of the page.
+	Unformatted bool
 	// Message is true for the text of a message, which is displayed without a filename.
 	Message bool
 	// Main is true for the job's main result.
@@ -61,6 +64,7 @@ type file struct {
 
 	// id is the last segment of Link.
 	id        string
+	isResult  bool
 	mediaType string
 	fileName  string
 	read      func() ([]byte, error)
@@ -94,8 +98,10 @@ func (v *visit) loadFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 		}
 
 		f.Message = f.Message && f.Text() != ""
-		if isMarkdownResult(d, source, *f) {
+		f.isResult = source == finalResults && !state.IsAsking(d)
+		if isMarkdownResult(d, *f) {
 			f.Markdown = v.markdown.render(f.Text())
+			f.Unformatted = f.Markdown == "" && strings.TrimSpace(f.Text()) != ""
 		}
 	}
 
@@ -104,8 +110,8 @@ func (v *visit) loadFiles(ctx context.Context, d *v1alpha1.Delegation, source st
 
 // isMarkdownResult reports whether a file is rendered as Markdown. No part of a question ever is: rendering drops
 // characters, so the user could approve a different command than the agent will run.
-func isMarkdownResult(d *v1alpha1.Delegation, source string, f file) bool {
-	if source != finalResults || state.IsAsking(d) {
+func isMarkdownResult(d *v1alpha1.Delegation, f file) bool {
+	if !f.isResult {
 		return false
 	}
 	if f.hasFormat("text/markdown", ".md") {
@@ -149,8 +155,8 @@ func (f *file) noteError(err error) {
 
 	f.Link = ""
 	f.Problem = describeReadError(err)
-	if unsent, ok := errors.AsType[unsentError](err); ok {
-		f.Unsent = string(unsent)
+	if note, ok := errors.AsType[noContentError](err); ok {
+		f.Note = string(note)
 	}
 }
 

@@ -5,6 +5,7 @@ package web
 
 import (
 	"context"
+	"slices"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
@@ -20,6 +21,7 @@ type decisionForm struct {
 	Input compose.Decision
 	// Ignored explains why the operator hasn't applied spec.resolution.
 	Ignored string
+	choices []v1alpha1.ResolutionAction
 
 	// Job and Question are what a reply answers. They are nil for a job, and if they are gone.
 	Job      *v1alpha1.Delegation
@@ -46,7 +48,13 @@ func (v *visit) readDecisionForm(ctx context.Context, d *v1alpha1.Delegation) de
 	}
 
 	form.Job, form.Question = v.readAnswered(ctx, d)
+	form.choices = compose.Choices(d, form.Job)
 	return form
+}
+
+// Offers reports whether the form has a choice.
+func (f decisionForm) Offers(action v1alpha1.ResolutionAction) bool {
+	return slices.Contains(f.choices, action)
 }
 
 // readAnswered returns the job and the question that a reply answers. Each may be nil.

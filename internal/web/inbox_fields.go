@@ -6,13 +6,19 @@ package web
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
+	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // This file turns the fields of an agent's form into HTML controls, and their input back into values. Fields and
@@ -37,6 +43,10 @@ type control struct {
 	Hint      string
 	// Enforced is true if the browser may insist on a value, because no answer does without it.
 	Enforced bool
+	// Lenient is true if the browser must let any value pass, because a rejection does without it.
+	Lenient bool
+	// Problem says what is wrong with the input that the user has just posted.
+	Problem string
 }
 
 type option struct {
@@ -51,6 +61,7 @@ func controlID(position int) string {
 // listControls returns a question's controls, with the input of the refused form, if there is one.
 func listControls(q *compose.Question, posted url.Values) []control {
 	canReject := q.Approval || q.Untyped()
+	answer := forms.Answer{Decision: forms.Decision(posted.Get("choice")), Values: fieldValues(q, posted)}
 
 	var controls []control
 	for i, field := range q.Fields {
@@ -62,6 +73,10 @@ func listControls(q *compose.Question, posted url.Values) []control {
 			Value:     posted.Get(controlID(i)),
 			Hint:      strings.Join(field.Hints(), ", "),
 			Enforced:  field.Required && !canReject,
+			Lenient:   canReject,
+		}
+		if posted.Get("digest") == q.Digest && !q.Untyped() {
+			c.Problem = compose.FieldProblem(answer, field)
 		}
 
 		// A rejection would record a default under the user's name.
@@ -113,6 +128,65 @@ func fieldValues(q *compose.Question, form url.Values) map[string][]string {
 		}
 	}
 	return values
+}
+
+// checkFields returns an error that names each wrong field. A rejection drops their values instead.
+func checkFields(q *compose.Question, answer forms.Answer) error {
+	var wrong []string
+	for _, field := range q.Fields {
+		if compose.FieldProblem(answer, field) == "" {
+			continue
+		}
+
+		if answer.Decision == forms.Reject {
+			delete(answer.Values, field.Name)
+		} else {
+			wrong = append(wrong, "“"+cmp.Or(field.Title, field.Label, field.Name)+"”")
+		}
+	}
+
+	if len(wrong) == 0 {
+		return nil
+	}
+	return errors.New("correct " + strings.Join(wrong, ", "))
+}
+
+// formOf returns the input with which a reply was made, without its decision.
+func formOf(q *compose.Question, reply *v1alpha1.Delegation) url.Values {
+	data := state.FormData(reply)
+	if data == "" {
+		return url.Values{"text": {firstText(reply.Spec.Message.Parts)}}
+	}
+
+	form := url.Values{}
+	entered := frameworks.EnteredValue(gjson.Parse(data))
+	for i, field := range q.Fields {
+		value := entered.Get(gjson.Escape(field.Name))
+		if !entered.IsObject() && len(q.Fields) == 1 {
+			value = entered
+		}
+		if value.Exists() {
+			form[controlID(i)] = formatField(field, value)
+		}
+	}
+	return form
+}
+
+// formatField is the inverse of parseField.
+func formatField(field forms.Field, value gjson.Result) []string {
+	var inputs []string
+	for _, item := range value.Array() { // any other value is its only item
+		text := item.String()
+		if at := slices.Index(field.Choices, text); at >= 0 {
+			text = strconv.Itoa(at)
+		}
+		inputs = append(inputs, text)
+	}
+
+	if len(field.Choices) > 0 {
+		return inputs
+	}
+	return []string{strings.Join(inputs, "\n")}
 }
 
 func parseField(field forms.Field, input string) []string {

@@ -81,6 +81,10 @@ func parseAnswer(q *compose.Question, form url.Values) (forms.Answer, error) {
 		answer.Decision = ""
 		answer.Explicit = true
 	}
+	if len(q.Fields) > 0 && !q.Untyped() {
+		answer.Explicit = true
+		return answer, checkFields(q, answer)
+	}
 	if answer.Decision != "" {
 		return answer, nil
 	}

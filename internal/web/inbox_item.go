@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"html/template"
+	"net/url"
 	"slices"
 	"strconv"
 
@@ -44,6 +45,8 @@ type item struct {
 	Evidence     []evidence
 	Files        []file
 	Controls     []control
+	// Input is what the user has entered for a reply that was refused, by this page or by the agent.
+	Input url.Values
 
 	// Reply is the latest reply that the agent has received or may still receive.
 	Reply *v1alpha1.Delegation
@@ -135,9 +138,10 @@ func waitsForContext(d *v1alpha1.Delegation) bool {
 // loadQuestion adds what the user needs to answer the item's open question.
 func (v *visit) loadQuestion(ctx context.Context, it *item) {
 	q := it.Question
-	it.Refusal = cmp.Or(describeRefusal(v.dryRunReply(ctx, *q)), v.formSizeRefusal(q))
+	it.Refusal = cmp.Or(describeRefusal(v.dryRunReply(ctx, *q)), v.selfApprovalRefusal(ctx, q), v.formSizeRefusal(q))
 	if it.Refusal == "" {
-		it.Controls = listControls(q, v.Request.PostForm)
+		it.Input = v.refusedReply(ctx, it)
+		it.Controls = listControls(q, it.Input)
 	}
 
 	marked, rows := findEvidence(q.Text, it.Sent)
@@ -151,6 +155,40 @@ func (v *visit) loadQuestion(ctx context.Context, it *item) {
 		return slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.InQuestion && p.Name == f.Name })
 	})
 	it.Results = v.loadRefinedResults(ctx, it.Delegation)
+}
+
+// refusedReply returns the posted form, or else the input of the user's reply that the agent has refused.
+func (v *visit) refusedReply(ctx context.Context, it *item) url.Values {
+	failed := it.FailedReply
+	if len(v.Request.PostForm) > 0 || failed == nil || failed.Status.Phase != v1alpha1.PhaseRejected {
+		return v.Request.PostForm
+	}
+
+	reply, err := v.getDelegation(ctx, failed.Name) // the index has only the beginning of its message
+	v.noteReadError(err)
+	if err != nil || reply.Spec.Author != v.User || !answersQuestion(reply, it.Question) {
+		return nil
+	}
+	return formOf(it.Question, reply)
+}
+
+func answersQuestion(reply *v1alpha1.Delegation, q *compose.Question) bool {
+	return reply.Spec.Continues != nil && reply.Spec.Continues.Digest == q.Digest
+}
+
+// selfApprovalRefusal is empty unless the operator would reject the user's reply to their own job. If the user can't
+// read the RemoteAgent, that rejection explains it.
+func (v *visit) selfApprovalRefusal(ctx context.Context, q *compose.Question) string {
+	if q.Delegation.Spec.Author != v.User {
+		return ""
+	}
+
+	agent := &v1alpha1.RemoteAgent{}
+	if err := v.client.Get(ctx, q.Delegation.AgentKey(), agent); err != nil || !agent.Spec.PreventSelfApproval {
+		return ""
+	}
+	return "You created this job, and its agent prevents self-approval. " +
+		"Ask another user who has the delegation-operator-approver role in this namespace to reply."
 }
 
 // isListOfFields reports whether the agent wrote no text, in which case the question's text only repeats the form.
@@ -217,7 +255,7 @@ func (it *item) Expiry() *metav1.Time {
 
 // HasNextStep reports whether the job has ended, and its timeline offers an action.
 func (it *item) HasNextStep() bool {
-	return record.IsFinished(it.Delegation) && len(availableActions(it.Delegation)) > 0
+	return record.IsFinished(it.Delegation) && len(state.Actions(it.Delegation)) > 0
 }
 
 // ReplyNeedsDecision reports whether the job waits for a decision about its reply, whose outcome is unknown.

@@ -61,7 +61,7 @@ func TestJoinedResultsAreListedWithoutReadingThem(t *testing.T) {
 	input := new(visit).listInputs(t.Context(), d)[0]
 	_, err := input.read()
 
-	const want = "it joins the results of 4 jobs (a, b, c, …; 1 may fail), which their own pages show"
+	const want = "joins the results of 4 jobs (a, b, c, …; 1 may fail), which their own pages show"
 	if input.Name != "results.json" || err == nil || err.Error() != want {
 		t.Errorf("got %s with the error %v, want results.json with %q", input.Name, err, want)
 	}

@@ -55,7 +55,7 @@ func (m *markdownRenderer) render(text string) template.HTML {
 	}
 
 	safe := sanitizer().Sanitize(out.String())
-	return template.HTML(touchUps.Replace(safe))
+	return template.HTML(typography.Replace(touchUps.Replace(safe)))
 }
 
 // narrowedParser runs one of goldmark's parsers only where the rest of the line passes a test.
@@ -95,6 +95,9 @@ var touchUps = strings.NewReplacer(
 	"<li>[ ] ", `<li class="task">☐ `,
 	"<li>[x] ", `<li class="task">☑ `,
 )
+
+// typography writes soft hyphens and direction marks as entities, which a page doesn't reveal. They belong in a result.
+var typography = strings.NewReplacer("\u00ad", "&shy;", "\u200e", "&lrm;", "\u200f", "&rlm;")
 
 var sanitizer = sync.OnceValue(func() *bluemonday.Policy {
 	p := bluemonday.NewPolicy()

@@ -3,7 +3,10 @@
 
 package web
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // Markdown beyond these limits can take quadratic time or memory, so it is displayed as plain text.
 const (
@@ -92,13 +95,18 @@ func isCheapToParse(text string) bool {
 		return false
 	}
 
-	delimiters := 0
+	var delimiters int
+	var previous string
+	var isRow bool
 	for line := range strings.Lines(text) {
 		if estimateNesting(line) > maxNesting {
 			return false
 		}
 
-		if isBlank(line) {
+		// Each row of a table is a block.
+		isRow = strings.HasPrefix(line, "|") && (isRow || beginsTable(previous, line))
+		previous = line
+		if isBlank(line) || isRow {
 			delimiters = 0
 		}
 		delimiters += countDelimiters(line)
@@ -108,6 +116,17 @@ func isCheapToParse(text string) bool {
 	}
 
 	return true
+}
+
+var (
+	headerRow    = regexp.MustCompile(`^\|([^|\\]*\|)+\s*$`)
+	delimiterRow = regexp.MustCompile(`^\|( *:?-+:? *\|)+\s*$`)
+)
+
+// beginsTable recognizes only the usual syntax, for which the parser certainly makes a table.
+func beginsTable(header, delimiter string) bool {
+	hasSameColumns := strings.Count(header, "|") == strings.Count(delimiter, "|")
+	return hasSameColumns && delimiterRow.MatchString(delimiter) && headerRow.MatchString(header)
 }
 
 func estimateNesting(line string) int {

@@ -107,3 +107,21 @@ func renderMarkdown(source string) string {
 func link(address string) string {
 	return `<a href="` + address + `" rel="noopener noreferrer" target="_blank">` + address + "</a>"
 }
+
+func TestResultKeepsItsTablesLinksAndTypography(t *testing.T) {
+	for text, want := range map[string]string{
+		"| a | b |\n|---|---|\n" + strings.Repeat("| **x** | **y** |\n", 300): "<td><strong>x</strong></td>",
+		"[x](<https://example.com/a b.pdf>)":                                  `href="https://example.com/a%20b.pdf"`,
+		"Rech\u00adnung\u200f":                                                "Rech&shy;nung&rlm;",
+	} {
+		if got := string(new(markdownRenderer).render(text)); !strings.Contains(got, want) {
+			t.Errorf("%.40q is rendered as %.200q, want %q in it", text, got, want)
+		}
+	}
+}
+
+func TestRowsWithoutAHeaderCountAsOneBlock(t *testing.T) {
+	if isCheapToParse(strings.Repeat("| **x** | **y** |\n", 300)) {
+		t.Error("a paragraph with 2400 delimiters is parsed")
+	}
+}

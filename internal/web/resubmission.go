@@ -16,6 +16,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
 // This file recognizes a form that is submitted twice, as by a double click. The browser shows only the second
@@ -83,13 +84,13 @@ func (v *visit) hasActed(_ context.Context, d *v1alpha1.Delegation, form url.Val
 	seen := form.Get("seen")
 
 	switch form.Get("action") {
-	case cancelAction:
+	case state.ActionCancel:
 		return d.Spec.Cancel && strings.HasPrefix(seen, string(d.UID))
-	case doneAction:
+	case state.ActionDone:
 		decision := parseDecision(form)
 		decision.Author = v.User
 		return seen == compose.FailureID(d) && decision.IsInSpec(d, record.Read(d).LatestAttempt())
-	case retryAction:
+	case state.ActionRetry:
 		return compose.Retry{Failure: seen, Author: v.User}.IsInSpec(d)
 	default:
 		return false

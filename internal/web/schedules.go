@@ -7,6 +7,8 @@ import (
 	"context"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
@@ -47,11 +49,11 @@ func (v *visit) showSchedules(ctx context.Context) error {
 }
 
 // NextRun returns when the next run is due, or "" if it may not start.
-func (r scheduleRow) NextRun() string {
-	if r.Health.Cause != "" {
-		return ""
+func (r scheduleRow) NextRun() *metav1.Time {
+	if r.Health.Cause != "" || screen.NextRun(r.DelegationSchedule) == "" {
+		return nil
 	}
-	return screen.NextRun(r.DelegationSchedule)
+	return r.Status.NextScheduleTime
 }
 
 // RecentRuns returns the runs that the page lists.

@@ -26,7 +26,6 @@ import (
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/results"
-	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
@@ -181,8 +180,9 @@ func protect(next http.HandlerFunc) http.Handler {
 
 func (s *server) routes() http.Handler {
 	commandFuncs := template.FuncMap{
-		"kubectl": s.prompt.Kubectl,
-		"logs":    func(d *v1alpha1.Delegation) state.Step { return state.LogsStep(s.prompt, d) },
+		"kubectl":  s.prompt.Kubectl,
+		"startNow": s.prompt.StartNowStep,
+		"logs":     func(d *v1alpha1.Delegation) state.Step { return state.LogsStep(s.prompt, d) },
 	}
 	templates := template.New("").Funcs(templateFuncs).Funcs(commandFuncs)
 	s.templates = template.Must(templates.ParseFS(assets, "templates/*.html"))
@@ -244,9 +244,8 @@ var templateFuncs = template.FuncMap{
 	"agent":                screen.AgentName,
 	"agentWithoutQuestion": screen.DescribeAgentWithoutQuestion,
 	"author":               screen.Author,
-	"canResend":            compose.CanResend,
 	"caveat":               state.CompletionCaveat,
-	"confirmation":         screen.DescribeConfirmation,
+	"answer":               screen.DescribeAnswer,
 	"duration":             jobDuration,
 	"expectation":          screen.Expectation,
 	"explain":              screen.ExplainPhase,
@@ -278,6 +277,8 @@ var templateFuncs = template.FuncMap{
 	"stateName":            screen.StateName,
 	"statusMessage":        state.StatusMessage,
 	"taskWarnings":         screen.TaskWarnings,
+	"times":                markTimes,
+	"detail":               screen.DetailAfterName,
 	"timeline":             screen.Timeline,
 	"tokens":               screen.Tokens,
 	"title":                jobTitle,

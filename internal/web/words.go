@@ -5,6 +5,8 @@ package web
 
 import (
 	"cmp"
+	"html/template"
+	"regexp"
 	"strings"
 	"time"
 
@@ -20,10 +22,14 @@ import (
 // titleWidth is the width of a job's title, in columns.
 const titleWidth = 100
 
-// jobTitle returns the beginning of a reply's decision or of the message's first text. It falls back to the name.
+// jobTitle returns the beginning of leadText. It falls back to the name.
 func jobTitle(d *v1alpha1.Delegation) string {
-	text := cmp.Or(screen.DescribeConfirmation(d), firstText(d.Spec.Message.Parts))
-	return cmp.Or(screen.Line(textutil.Abbreviate(text, maxSummaryText), titleWidth), d.Name)
+	return cmp.Or(screen.Line(leadText(d), titleWidth), d.Name)
+}
+
+// leadText returns as much of a form's answer, or of the message's first text, as the search sees.
+func leadText(d *v1alpha1.Delegation) string {
+	return textutil.Abbreviate(cmp.Or(screen.DescribeAnswer(d), firstText(d.Spec.Message.Parts)), state.MaxTrimmedText)
 }
 
 func firstText(parts []v1alpha1.Part) string {
@@ -96,3 +102,15 @@ func describeLatest(d *v1alpha1.Delegation) string {
 
 // LastError explains why the latest attempt or lookup has failed.
 func (it *item) LastError() string { return screen.LastError(it.Delegation) }
+
+var timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
+
+// markTimes escapes a message of the operator, and lets the browser show its timestamps like the page's other times.
+func markTimes(message string) template.HTML {
+	return template.HTML(timestamp.ReplaceAllStringFunc(escape(message), func(text string) string {
+		if _, err := time.Parse(time.RFC3339, text); err != nil {
+			return text
+		}
+		return `<time datetime="` + text + `">` + text + "</time>"
+	}))
+}

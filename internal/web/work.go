@@ -17,12 +17,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
-const (
-	// pageSize limits every list on a page.
-	pageSize = 100
-	// maxPageNumber keeps row offsets from overflowing.
-	maxPageNumber = 1 << 20
-)
+// pageSize limits every list on a page.
+const pageSize = 100
 
 // work is the "Jobs" page.
 type work struct {
@@ -64,7 +60,7 @@ func (v *visit) showWork(context.Context) error {
 	}
 
 	number, _ := strconv.Atoi(query.Get("page"))
-	page.paginate(min(max(number, 1), maxPageNumber))
+	page.paginate(number)
 
 	return v.render("work", "Jobs", page)
 }
@@ -85,15 +81,21 @@ func matchesSearch(d *v1alpha1.Delegation, query url.Values) bool {
 
 	search := strings.ToLower(strings.TrimSpace(query.Get("q")))
 	if search == "" {
-		return true // deriving every title would take most of the page's time
+		return true
 	}
 
-	text := d.Name + " " + d.Spec.AgentRef.Name + " " + jobTitle(d)
+	text := d.Name + " " + d.Spec.AgentRef.Name + " " + strings.Join(strings.Fields(leadText(d)), " ")
 	return strings.Contains(strings.ToLower(text), search)
 }
 
-// paginate keeps only the rows of the given page, counting from 1.
+// paginate keeps only the rows of the given page, counting from 1, or of the nearest page that exists.
 func (w *work) paginate(number int) {
+	rows := 0
+	for _, g := range w.Groups {
+		rows += len(g.Rows)
+	}
+	number = max(1, min(number, (rows+pageSize-1)/pageSize))
+
 	start := (number - 1) * pageSize // relative to the current group
 	for i, g := range w.Groups {
 		clamp := func(row int) int { return min(max(row, 0), len(g.Rows)) }

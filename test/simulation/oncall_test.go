@@ -126,13 +126,7 @@ func (w *world) hasWorkingTask() bool {
 
 // suggestedStep returns the step that describe shows for a Delegation.
 func (w *world) suggestedStep(d *v1alpha1.Delegation) state.Step {
-	versions, _ := w.api.list(objectKey{resource: delegations, namespace: d.Namespace}, "")
-
-	var all []*v1alpha1.Delegation
-	for _, v := range versions {
-		all = append(all, v.delegation)
-	}
-	return screen.NextStep(state.Prompt{}, d, all)
+	return screen.NextStep(state.Prompt{}, d, w.listDelegations(d.Namespace))
 }
 
 // action matches the suggested commands that change something, and captures the name of their object.

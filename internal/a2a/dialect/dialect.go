@@ -144,6 +144,8 @@ type Reply struct {
 	ApprovesNewestCall bool
 	// Summary is [Approved] or [Rejected] if the part has nothing but that decision.
 	Summary string
+	// Entered is what the user has entered, if the part wraps that in nothing but the framework's envelope.
+	Entered gjson.Result
 }
 
 // AddAnswer adds a value to Answers, unless it is missing or an object.

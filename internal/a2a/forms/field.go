@@ -70,8 +70,8 @@ func (f Field) Keyword(name string) string {
 func (f Field) Hints() []string {
 	var hints []string
 	for _, words := range hintWords {
-		if value := f.Keyword(words.keyword); value != "" {
-			hints = append(hints, words.before+value+words.after)
+		if limit := f.Limit(words.keyword); limit != "" {
+			hints = append(hints, limit)
 		}
 	}
 
@@ -79,6 +79,16 @@ func (f Field) Hints() []string {
 		hints = append(hints, "default: "+cmp.Or(f.ChoiceTitles()[value], value))
 	}
 	return hints
+}
+
+// Limit returns the hint for one keyword, such as "more than 0", or "" if there is none.
+func (f Field) Limit(keyword string) string {
+	for _, words := range hintWords {
+		if words.keyword == keyword && f.Keyword(keyword) != "" {
+			return words.before + f.Keyword(keyword) + words.after
+		}
+	}
+	return ""
 }
 
 // ChoiceTitles returns the titles of the choices that have one, by choice. MCP's elicitation also uses enumNames.

@@ -179,7 +179,7 @@ func (s *SchemaRequest) PropertyValues(answer *Answer, handwritten *apiextension
 		input[s.decisionProperty] = answer.Decision == Approve
 	}
 
-	if len(input) == 0 && handwritten == nil {
+	if len(input) == 0 && handwritten == nil && !answer.Explicit {
 		return nil, AnswerError("reply", "the agent asks for structured input",
 			"provide the fields' values, or a data part")
 	}

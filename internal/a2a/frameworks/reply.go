@@ -123,3 +123,11 @@ func ConfirmationSummary(data string) string {
 
 	return summary
 }
+
+// EnteredValue returns the data of a reply without the envelope of its framework.
+func EnteredValue(data gjson.Result) gjson.Result {
+	if entered := ReadReply(nil, forms.Part{Data: data}).Entered; entered.Exists() {
+		return entered
+	}
+	return data
+}

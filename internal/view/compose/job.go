@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/results"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -24,6 +26,20 @@ func CanCancel(d *v1alpha1.Delegation) bool { return !d.Status.Phase.Finished() 
 // CanResend reports whether the operator would send the message again after the resolution Resend.
 func CanResend(d *v1alpha1.Delegation) bool {
 	return !d.Spec.Cancel && Decision{Action: v1alpha1.ResolutionResend}.Check(d) == nil
+}
+
+// Choices returns the decisions about an Unknown outcome that the operator accepts. job is the job that d replies to,
+// or nil.
+func Choices(d, job *v1alpha1.Delegation) []v1alpha1.ResolutionAction {
+	var choices []v1alpha1.ResolutionAction
+	if d.Spec.Continues == nil {
+		choices = append(choices, v1alpha1.ResolutionAdopt)
+	}
+
+	if CanResend(d) && (job == nil || !job.Spec.Cancel) {
+		choices = append(choices, v1alpha1.ResolutionResend)
+	}
+	return append(choices, v1alpha1.ResolutionDone, v1alpha1.ResolutionAbandon)
 }
 
 // Cancel sets spec.cancel in the author's name, and returns the patch. The patch has the UID and no resourceVersion:
@@ -37,6 +53,30 @@ func Cancel(d *v1alpha1.Delegation, author string) client.Patch {
 		d.Spec.CanceledBy = author
 	}
 	return client.MergeFrom(before)
+}
+
+// IsCanceled reads d again, and reports whether it has spec.cancel. A second cancellation is refused.
+func IsCanceled(ctx context.Context, c client.Reader, d *v1alpha1.Delegation) bool {
+	current, _ := Find(ctx, c, d.Namespace, d.Name) // nil after an error
+	return current != nil && current.UID == d.UID && current.Spec.Cancel
+}
+
+// NeedsMissingResult reports whether d is waiting for a result that the source doesn't have in full. The operator
+// rejects d if the source is marked as done.
+func NeedsMissingResult(d, source *v1alpha1.Delegation) bool {
+	if d.Namespace != source.Namespace || record.IsFinished(d) || state.MayBeAtAgent(d) {
+		return false
+	}
+
+	return slices.ContainsFunc(d.Spec.Message.Parts, func(part v1alpha1.Part) bool {
+		from := part.ValueFrom
+		if from == nil || from.ArtifactRef == nil || from.ArtifactRef.Delegation != source.Name {
+			return false
+		}
+
+		result := results.Find(&source.Status, from.ArtifactRef.Name)
+		return result == nil || result.Truncated || result.Expired
+	})
 }
 
 // Decision is what a user enters to resolve a Delegation.

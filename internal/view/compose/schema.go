@@ -4,10 +4,12 @@
 package compose
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"golang.org/x/text/language"
@@ -34,11 +36,33 @@ func (q *Question) Encode(answer forms.Answer) (v1alpha1.MessageTemplate, error)
 
 	for _, field := range q.Fields {
 		if problem := checkField(field, q.EnteredValues(answer, field)); problem != "" {
-			return reply, fmt.Errorf("field %s: the agent's form doesn't allow this (%s); correct it", field.Name, problem)
+			err = errors.Join(err, forms.AnswerError("field "+field.Name, problem, "correct it"))
 		}
+	}
+	if err != nil {
+		return reply, err
 	}
 
 	return reply, CheckTexts(reply)
+}
+
+// FieldProblem says why the agent's form doesn't allow an answer's input for a field. It is empty if the form does.
+func FieldProblem(answer forms.Answer, field forms.Field) string {
+	texts := slices.DeleteFunc(slices.Clone(answer.Values[field.Name]), func(text string) bool { return text == "" })
+	if len(texts) == 0 && field.IsRequiredFor(answer.Decision) {
+		return "it needs a value"
+	}
+
+	values, err := field.ParseValues(texts)
+	if err != nil {
+		return describeType(field)
+	}
+	return checkField(field, values)
+}
+
+func describeType(field forms.Field) string {
+	names := map[string]string{"integer": "a whole number", "number": "a number", "object": "a JSON object"}
+	return "it needs " + cmp.Or(names[field.Type], "a value of type "+field.Type)
 }
 
 // checkField returns the first rule that the values violate, or "".
@@ -48,13 +72,13 @@ func checkField(field forms.Field, values []any) string {
 	}
 
 	valueSchema, listSchema := field.Schemas()
-	if problem := findViolation(compileSchema(listSchema), values); problem != "" {
+	if problem := findViolation(field, compileSchema(listSchema), values); problem != "" {
 		return problem
 	}
 
 	schema := compileSchema(valueSchema)
 	for _, value := range values {
-		if problem := findViolation(schema, value); problem != "" {
+		if problem := findViolation(field, schema, value); problem != "" {
 			return problem
 		}
 	}
@@ -87,7 +111,7 @@ func compileSchema(source string) *jsonschema.Schema {
 }
 
 // findViolation returns the first rule that a value violates, or "". The schema may be nil.
-func findViolation(schema *jsonschema.Schema, value any) string {
+func findViolation(field forms.Field, schema *jsonschema.Schema, value any) string {
 	if schema == nil {
 		return ""
 	}
@@ -106,5 +130,13 @@ func findViolation(schema *jsonschema.Schema, value any) string {
 	for len(violation.Causes) > 0 {
 		violation = violation.Causes[0]
 	}
-	return violation.ErrorKind.LocalizedString(message.NewPrinter(language.English))
+
+	keyword := strings.Join(violation.ErrorKind.KeywordPath(), "/")
+	if keyword == "type" {
+		return describeType(field)
+	}
+	if limit := field.Limit(keyword); limit != "" {
+		return "the form asks for " + limit
+	}
+	return "the form doesn't allow this (" + violation.ErrorKind.LocalizedString(message.NewPrinter(language.English)) + ")"
 }

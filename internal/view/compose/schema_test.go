@@ -30,14 +30,14 @@ func TestAValueThatViolatesItsSchemaIsRefused(t *testing.T) {
 		answer   forms.Answer
 		want     string
 	}{
-		"a number above the maximum": {property: `{"type":"number","maximum":10}`, answer: enter("99"), want: "maximum"},
-		"a text as the only value":   {property: `{"type":"number","maximum":10}`, answer: forms.Answer{Text: "99"}, want: "maximum"},
-		"a fraction for an integer":  {property: `{"type":"integer"}`, answer: enter("1.5"), want: "integer"},
+		"a number above the maximum": {property: `{"type":"number","maximum":10}`, answer: enter("99"), want: "at most 10"},
+		"a text as the only value":   {property: `{"type":"number","maximum":10}`, answer: forms.Answer{Text: "99"}, want: "at most 10"},
+		"a fraction for an integer":  {property: `{"type":"integer"}`, answer: enter("1.5"), want: "a whole number"},
 		"a number beyond 64 bits":    {property: `{"type":"number","maximum":10}`, answer: enter("1e999999999"), want: "out of range"},
 		"a day that doesn't exist":   {property: `{"type":"string","format":"date"}`, answer: enter("2026-02-30"), want: "date"},
-		"an optional definition":     {property: `{"anyOf":[{"$ref":"#/$defs/Small"},{"type":"null"}]}`, answer: enter("4"), want: "maximum"},
-		"an item of a list":          {property: `{"type":"array","items":{"$ref":"#/$defs/Small"}}`, answer: enter("1", "4"), want: "maximum"},
-		"too many items":             {property: `{"type":"array","maxItems":1}`, answer: enter("1", "2"), want: "maxItems"},
+		"an optional definition":     {property: `{"anyOf":[{"$ref":"#/$defs/Small"},{"type":"null"}]}`, answer: enter("4"), want: "at most 3"},
+		"an item of a list":          {property: `{"type":"array","items":{"$ref":"#/$defs/Small"}}`, answer: enter("1", "4"), want: "at most 3"},
+		"too many items":             {property: `{"type":"array","maxItems":1}`, answer: enter("1", "2"), want: "at most 1 values"},
 	}
 
 	for name, tc := range tests {

@@ -4,7 +4,7 @@
 package screen
 
 import (
-	"strings"
+	"fmt"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
@@ -32,15 +32,20 @@ func GroundsOf(job *v1alpha1.Delegation) Grounds {
 		return Grounds{}
 	}
 
-	var tools []string
-	for _, tool := range Tools(job) {
-		tools = append(tools, tool.Name+" ("+tool.Value+")")
-	}
+	return Grounds{Tools: Fact{"Tools called so far", joinTools(Tools(job))}, Words: lastWords(job)}
+}
 
-	return Grounds{
-		Tools: Fact{"Tools called so far", Cut(strings.Join(tools, ", "), toolsColumns)},
-		Words: lastWords(job),
+// joinTools lists the tools that fit, and counts the others.
+func joinTools(tools []Fact) string {
+	var line string
+	for i, tool := range tools {
+		longer := join(", ", line, tool.Name+" ("+tool.Value+")")
+		if displayWidth(longer) > toolsColumns {
+			return fmt.Sprintf("%s, and %d more", line, len(tools)-i)
+		}
+		line = longer
 	}
+	return line
 }
 
 // Lines returns the grounds as plain text. Each line of the model's words begins with "> ".

@@ -4,6 +4,8 @@
 package screen
 
 import (
+	"cmp"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,8 +14,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/frameworks"
-	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -22,7 +24,7 @@ const maxQuoted = 160
 
 // describeMessage returns the message's first text, its batch, and the number of other parts.
 func describeMessage(d *v1alpha1.Delegation) string {
-	if decision := DescribeConfirmation(d); decision != "" {
+	if decision := DescribeAnswer(d); decision != "" {
 		return "“" + Line(decision, maxQuoted) + "”"
 	}
 
@@ -45,35 +47,6 @@ func describeMessage(d *v1alpha1.Delegation) string {
 	return join(" and ", text, results, others)
 }
 
-// BatchProgress returns a text such as "17 of 20 done, 2 failed" for a job that waits for a batch, and "" for any
-// other. find returns a job by its name, or nil.
-func BatchProgress(d *v1alpha1.Delegation, find func(name string) *v1alpha1.Delegation) string {
-	batch := d.Spec.Message.ResultsOf()
-	if batch == nil || !state.WaitsForJobs(d) {
-		return ""
-	}
-
-	var done, failed, missing int
-	for _, name := range batch.Delegations {
-		member := find(name)
-		switch {
-		case member == nil:
-			missing++
-		case !record.IsFinished(member):
-		case member.Status.Phase == v1alpha1.PhaseCompleted:
-			done++
-		default:
-			failed++
-		}
-	}
-
-	progress := fmt.Sprintf("%d of %d done, %d failed", done, len(batch.Delegations), failed)
-	if missing > 0 {
-		progress += fmt.Sprintf(", %d not found", missing)
-	}
-	return progress
-}
-
 // DescribeBatch returns a text such as "the results of 200 jobs (a, b, c, …; 3 may fail)".
 func DescribeBatch(batch *v1alpha1.ResultsReference) string {
 	const maxNames = 3
@@ -93,9 +66,29 @@ func DescribeBatch(batch *v1alpha1.ResultsReference) string {
 // IsPlainText reports whether a part is a text and not a file.
 func IsPlainText(p v1alpha1.Part) bool { return p.Text != nil && p.Filename == "" }
 
-// DescribeConfirmation returns a reply in ADK's or kagent's form as "approved" or "rejected: COMMENT". It is empty for
-// other messages.
-func DescribeConfirmation(d *v1alpha1.Delegation) string {
+// DescribeAnswer returns a reply to a form as a decision, or as its values. It is empty for other messages.
+func DescribeAnswer(d *v1alpha1.Delegation) string {
+	return cmp.Or(describeConfirmation(d), describeValues(state.FormData(d)))
+}
+
+// describeValues returns a text such as `payee: "A & B", amount: 5`. It is empty unless data is JSON of an object.
+func describeValues(data string) string {
+	if !gjson.Valid(data) || !gjson.Parse(data).IsObject() {
+		return ""
+	}
+
+	entered := jsontext.Value(frameworks.EnteredValue(gjson.Parse(data)).Raw)
+	_ = entered.Format(jsontext.PreserveRawStrings(false)) // removes needless escapes, or else changes nothing
+
+	var members []string
+	for _, member := range forms.ListMembers(entered) {
+		members = append(members, join(": ", member.Name, member.Value))
+	}
+	return strings.Join(members, ", ")
+}
+
+// describeConfirmation returns a reply that only decides as "approved" or "rejected: COMMENT", and otherwise "".
+func describeConfirmation(d *v1alpha1.Delegation) string {
 	var data []string
 	for _, p := range d.Spec.Message.Parts {
 		if p.Data == nil || d.Spec.Continues == nil {
@@ -122,7 +115,9 @@ func QuoteReply(r *v1alpha1.Reply) string {
 	}
 
 	quote := ""
-	if len(r.Preview) > maxPreview-utf8.UTFMax {
+	if values := describeValues(r.Preview); values != "" {
+		quote = "“" + values + "”"
+	} else if len(r.Preview) > maxPreview-utf8.UTFMax {
 		quote = "“" + r.Preview + "…”"
 	} else if r.Preview != "" {
 		quote = "“" + r.Preview + "”"

@@ -21,7 +21,7 @@ func TestReplyToADKIsDescribedByItsDecisionAndComment(t *testing.T) {
 	reply.Spec.Message.Parts = []v1alpha1.Part{{Data: &apiextensionsv1.JSON{Raw: []byte(adkRejection)}}}
 	reply.Spec.Message.Metadata = &apiextensionsv1.JSON{Raw: []byte(`{"comment":"Too late"}`)}
 
-	assert.Equal(t, "description", DescribeConfirmation(reply), "rejected: Too late")
+	assert.Equal(t, "description", DescribeAnswer(reply), "rejected: Too late")
 }
 
 func TestPreviewOfAReplyToADKIsQuotedAsItsDecision(t *testing.T) {

@@ -53,6 +53,10 @@ func shapesCharacter(previous, r rune) bool {
 		emojiForm = 0xFE0F
 	)
 
+	if r == joiner && previous == emojiForm { // as in a heart on fire
+		return true
+	}
+
 	isModifier := r == nonJoiner || r == joiner || r == emojiForm
 	return isModifier && previous > '~' && !isInvisible(previous)
 }

@@ -16,6 +16,7 @@ func TestRevealMarksWhatAReaderWouldNotSee(t *testing.T) {
 		"⚠\ufe0f می\u200cرود":      "⚠\ufe0f می\u200cرود",
 		"⚠\ufe0f\ufe0f\U000e0100":  "⚠\ufe0f⟨U+FE0F⟩⟨U+E0100⟩",
 		"1\ufe0f\u20e3 2\ufe0f":    "1\ufe0f\u20e3 2⟨U+FE0F⟩",
+		"❤\ufe0f\u200d🔥":           "❤\ufe0f\u200d🔥",
 		"\xff":                     "\ufffd",
 	} {
 		if got := Reveal(text); got != want {

@@ -68,6 +68,13 @@ func ExplainPhase(d *v1alpha1.Delegation) string {
 	return state.Message(d)
 }
 
+// DetailAfterName returns [ExplainPhase] without the word with which [StateName] ends, as in "while it was queued".
+func DetailAfterName(d *v1alpha1.Delegation) string {
+	name := strings.ToLower(StateName(d))
+	lastWord := name[strings.LastIndex(name, " ")+1:]
+	return strings.TrimPrefix(ExplainPhase(d), lastWord+" ")
+}
+
 // mirrorsTask reports whether a job has its reason only because of its task's state.
 func mirrorsTask(d *v1alpha1.Delegation) bool {
 	taskEnded := d.Status.State.Terminal() && d.Spec.Continues == nil
@@ -112,13 +119,17 @@ func stripMarkup(text string) string {
 	return commonMarkup.ReplaceAllString(text, "$1$2")
 }
 
-// DescribeFinalReply says what has become of a question's reply that has taken effect.
-func DescribeFinalReply(job *v1alpha1.Delegation, q *v1alpha1.Question) string {
+// DescribeFinalReply says what has become of a question's reply that has taken effect. reply may be nil.
+func DescribeFinalReply(job *v1alpha1.Delegation, q *v1alpha1.Question, reply *v1alpha1.Delegation) string {
 	if q.CancelsTask() {
 		return "Nothing was sent, and the operator cancels the task"
 	}
 	if q.Reply.Unconfirmed {
-		return "A user has marked it as done, and " + AgentName(job) + " hasn't confirmed it"
+		who := "A user"
+		if reply != nil && reply.UID == q.Reply.UID && state.IsMarkedDone(reply) {
+			who = state.UserName(reply.Status.Delivery.Resolution.Author)
+		}
+		return who + " has marked it as done, and " + AgentName(job) + " hasn't confirmed it"
 	}
 	return AgentName(job) + " has the reply"
 }

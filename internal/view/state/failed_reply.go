@@ -6,7 +6,10 @@ package state
 import (
 	"slices"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/forms"
 )
 
 // FindQuestion returns a job's latest question with the digest, or nil.
@@ -33,4 +36,21 @@ func FailedReplyFate(reply *v1alpha1.Delegation) string {
 	default:
 		return "didn't reach the agent"
 	}
+}
+
+// FormData returns the JSON of a reply that has nothing else, and otherwise "". A generic form repeats it as a text.
+func FormData(reply *v1alpha1.Delegation) string {
+	parts := reply.Spec.Message.Parts
+	at := slices.IndexFunc(parts, forms.HasData)
+	if at < 0 || reply.Spec.Continues == nil {
+		return ""
+	}
+
+	data := string(parts[at].Data.Raw)
+	for i, part := range parts {
+		if i != at && ptr.Deref(part.Text, "") != data {
+			return ""
+		}
+	}
+	return data
 }

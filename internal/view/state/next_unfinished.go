@@ -14,8 +14,11 @@ import (
 	"github.com/delegation-dev/delegation-operator/internal/textutil"
 )
 
+// patchFlags precede the patch in a kubectl patch.
+const patchFlags = " --field-manager=" + v1alpha1.FieldManager + " --type=merge -p "
+
 // resumeFlags make kubectl patch unset spec.suspend.
-const resumeFlags = " --field-manager=" + v1alpha1.FieldManager + ` --type=merge -p '{"spec":{"suspend":false}}'`
+const resumeFlags = patchFlags + `'{"spec":{"suspend":false}}'`
 
 // unfinishedStep returns the step for an unfinished Delegation that isn't waiting for another one.
 func (p Prompt) unfinishedStep(d *v1alpha1.Delegation) Step {
@@ -44,7 +47,8 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 	case v1alpha1.ReasonSuspended:
 		return p.resumeStep(d)
 	case v1alpha1.ReasonWaitingForStart:
-		return Step{"The job starts by itself at spec.notBefore. To wait for it", p.Command("watch", d)}
+		const advice = "The job starts by itself at spec.notBefore, or at once if you remove that field. To wait for it"
+		return Step{advice, p.Command("watch", d)}
 	case v1alpha1.ReasonNoProgress, v1alpha1.ReasonQueueBlocked:
 		return Step{"If the task is stuck, cancel the job, which then can't be retried", p.Command("cancel", d)}
 	case v1alpha1.ReasonCanceling, v1alpha1.ReasonCancelBlocked:
@@ -70,6 +74,12 @@ func (p Prompt) stepForReason(d *v1alpha1.Delegation) Step {
 		return Step{"Fix the cause, and then follow the progress", p.Command("watch", d)}
 	}
 	return p.watchStep(d)
+}
+
+// StartNowStep returns the step that ends the wait for spec.notBefore. It is never the recommended one.
+func (p Prompt) StartNowStep(d *v1alpha1.Delegation) Step {
+	command := p.Kubectl("patch delegation", d.Namespace, d.Name) + patchFlags + `'{"spec":{"notBefore":null}}'`
+	return Step{"To start it now instead", command}
 }
 
 // invalidSpecStep replaces a job that needs an author, because spec.author can't be added.

@@ -55,14 +55,18 @@ function morph(old, fresh) {
 const timeOptions = { month: 'short', day: 'numeric', hour: 'numeric', minute: 'numeric', timeZoneName: 'short' };
 const timeFormat = new Intl.DateTimeFormat(undefined, timeOptions);
 const timelineFormat = new Intl.DateTimeFormat(undefined, { ...timeOptions, second: 'numeric' });
+const yearFormat = new Intl.DateTimeFormat(undefined, { ...timeOptions, year: 'numeric' });
 
 function localizeTimes(page) {
   for (const time of page.querySelectorAll('time')) {
-    time.textContent = (time.closest('.timeline') ? timelineFormat : timeFormat).format(new Date(time.dateTime));
+    const date = new Date(time.dateTime);
+    const format = time.closest('.timeline') ? timelineFormat : timeFormat;
+    time.textContent = (date.getFullYear() === new Date().getFullYear() ? format : yearFormat).format(date);
   }
 }
 
 const loginExpired = 'Your login has expired';
+const causes = { 401: loginExpired, 403: 'You may no longer read this namespace' };
 let updatedAt = new Date();
 
 function showConnection(isLive, cause = 'Offline') {
@@ -117,8 +121,8 @@ async function refresh() {
         changed.hidden = false;
         break;
       }
-      if (response.status === 401) {
-        showConnection(false, loginExpired);
+      if (causes[response.status]) {
+        showConnection(false, causes[response.status]);
         break;
       }
       if (response.ok) latest = { etag: response.headers.get('ETag'), html: await response.text() };
@@ -158,8 +162,7 @@ function listen() {
 async function findCause(url) {
   const response = await fetch(url, { redirect: 'manual' }).catch(() => null);
   response?.body?.cancel();
-  const needsLogin = response?.status === 401 || response?.type === 'opaqueredirect';
-  return needsLogin ? loginExpired : 'Offline';
+  return response?.type === 'opaqueredirect' ? loginExpired : causes[response?.status];
 }
 
 document.addEventListener('visibilitychange', listen);

@@ -4,6 +4,7 @@
 package plugin
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
@@ -88,4 +89,22 @@ func TestSummaryGetsEachTextOfAResultAndTheNamesOfTheRest(t *testing.T) {
 	assert.Equal(t, "the joined results", summarizer.Tasks("sum")[0].Parts[1],
 		`{"results":[{"name":"web","text":"The review is attached.","attachments":[{"name":"review.json","text":"{\"leaks\":1}"}],`+
 			`"omitted":["chart.png"]}],"failed":["shop"]}`)
+}
+
+func TestResultIsPassedOnByTheNameThatUsersSee(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	reader := startScripted(t, s)
+	writer := harness.StartInstantAgent(t, func(call *a2asrv.ExecutorContext) a2a.Event {
+		task := a2a.NewSubmittedTask(call, call.Message)
+		task.Status.State = a2a.TaskStateCompleted
+		task.Artifacts = []*a2a.Artifact{{ID: "1", Name: "請求書.txt", Parts: a2a.ContentParts{a2a.NewTextPart("10 EUR")}}}
+		return task
+	})
+	s.Create(s.RemoteAgent(writer).Named("writer").Build())
+	requireOutput(t, s, "create main --agent writer --text Write --wait", exitSuccess)
+
+	requireOutput(t, s, "create next --agent finance --text next --from-artifact main/請求書.txt --wait", exitSuccess)
+
+	assert.Contains(t, "the message", strings.Join(reader.Tasks("next")[0].Parts, " "), "10 EUR")
 }

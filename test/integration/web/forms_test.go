@@ -119,7 +119,7 @@ func TestRejectionNeedsNoOtherField(t *testing.T) {
 	s := newScene(t)
 	s.StartManager()
 	s.startScripted("finance", askWithSchema(`{"type":"object","required":["approved","amount"],"properties":{
-		"approved":{"type":"boolean"},"amount":{"type":"number","default":100}}}`))
+		"approved":{"type":"boolean"},"amount":{"type":"number","minimum":1,"default":100}}}`))
 	s.ask(s.Delegation("pay"))
 
 	s.browse("rejectForm", s.webUIOf("anna"))

@@ -140,6 +140,9 @@ func (Dialect) ReadReply(part forms.Part, reply *dialect.Reply) {
 		reply.Answers = append(reply.Answers, native.DecisionsOr(result)...)
 	}
 
+	if part.Data.Get("name").Str == inputFunction && part.Data.Get("@keys").Raw == `["id","name","response"]` {
+		reply.Entered = response
+	}
 	if plainResponse.MatchString(part.Data.Raw) {
 		reply.Summary = summarize(response)
 	}

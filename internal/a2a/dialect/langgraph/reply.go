@@ -38,6 +38,9 @@ func (Dialect) ReadReply(part forms.Part, reply *dialect.Reply) {
 	skips := func(answer gjson.Result) bool { return slices.Contains(skippingDecisions, answer.Str) }
 	reply.SkipsCall = reply.SkipsCall || slices.ContainsFunc(reply.Answers[first:], skips)
 
+	if values := unwrapResume(part.Data); resumes && len(part.Data.Map()) == 1 && len(values) == 1 {
+		reply.Entered = values[0]
+	}
 	if plainDecisions.MatchString(part.Data.Raw) {
 		reply.Summary = summarize(part.Data.Get("resume.*"))
 	}

@@ -153,8 +153,9 @@ export default {
     await choose(page, 'Approve');
     assert.equal(await page.locator('input:invalid').count(), 0);
     await press(page, 'Send reply');
-    await see(page, 'field amount: it is required');
+    await see(page.locator('.field'), /it needs a value/i);
 
+    await page.getByRole('spinbutton').fill('-5');
     await choose(page, 'Reject');
     await press(page, 'Send reply');
     assert.deepEqual(getSpec('pay-reply-1').message.parts, [{ text: 'reject' }, { data: { approved: false } }]);
@@ -178,7 +179,8 @@ export default {
     assert.equal(await page.locator('input:invalid').count(), 1);
     await page.locator('form').evaluate((form) => { form.noValidate = true; });
     await press(page, 'Send reply');
-    await see(page.getByRole('alert'), /field copies.*maximum/);
+    await see(page.getByRole('alert'), 'correct “Copies”');
+    await see(page.getByRole('group', { name: 'Copies' }), /the form asks for at most 10/i);
     await review(page, 'schema');
 
     await copies.fill('10');

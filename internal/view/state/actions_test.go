@@ -1,7 +1,7 @@
 // Copyright The Delegation Operator Authors.
 // SPDX-License-Identifier: Apache-2.0
 
-package web
+package state
 
 import (
 	"testing"
@@ -16,7 +16,7 @@ func TestAJobWhoseMessageIDIsInUseOffersNoRetry(t *testing.T) {
 	job.Status.Phase = v1alpha1.PhaseRejected
 	job.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Reason: string(v1alpha1.ReasonMessageIDInUse)}}
 
-	if got := availableActions(job); len(got) != 0 {
+	if got := Actions(job); len(got) != 0 {
 		t.Errorf("the actions are %+v, want none", got)
 	}
 }
