@@ -43,6 +43,7 @@ func inventCarelessDay(w *world) {
 	slow.schedule(travel, script{Name: "report", Work: pick(d, time.Second, 7*time.Minute)}, v1alpha1.ConcurrencyAllow)
 
 	w.actForRounds(d, 2)
+	time.Sleep(time.Until(w.start.Add(8 * time.Minute))) // three runs have been due
 
 	a.submit(platform, script{Name: "later"}, func(s *v1alpha1.DelegationSpec) {
 		s.NotBefore = &metav1.Time{Time: time.Now().Add(time.Minute)}

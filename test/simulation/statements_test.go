@@ -94,7 +94,7 @@ func (r reader) read() {
 
 			r.checkDeliveries(d)
 			r.checkReply(d)
-			r.checkNextStep(d, all)
+			r.checkNextStep(d, index)
 			r.checkWait(d)
 		}
 		r.checkSchedules(namespace, index)
