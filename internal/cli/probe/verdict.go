@@ -45,9 +45,9 @@ func (v *Verdict) Summary(prompt state.Prompt, questionText string) string {
 func (v *Verdict) recovery() string {
 	switch {
 	case v.settings.resends && v.repeatsWork():
-		return "the operator replays the message, but this agent may repeat the work"
+		return "the operator sends the message again, but this agent may repeat the work"
 	case v.settings.resends:
-		return "the operator replays the message, and relies on the agent to deduplicate it"
+		return "the operator sends the message again, and relies on the agent to deduplicate it"
 	case v.recoversByContext():
 		return "the operator tries to find the task by its context, and asks you if that fails"
 	case v.trustsIncompleteListing():

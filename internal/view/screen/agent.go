@@ -151,9 +151,9 @@ func DescribeLostResponse(ra *v1alpha1.RemoteAgent) string {
 	case d == nil || ra.Status.Endpoint == nil:
 		return ""
 	case meta.IsStatusConditionFalse(ra.Status.Conditions, v1alpha1.ConditionContractHonored):
-		return "the operator replays the message, although the agent has created duplicate tasks before"
+		return "the operator sends the message again, although the agent has created duplicate tasks before"
 	case d.Mode == v1alpha1.DeduplicationMessageID && d.Retention != nil:
-		return "the operator replays the message, and the agent deduplicates it for " +
+		return "the operator sends the message again, and the agent deduplicates it for " +
 			duration.HumanDuration(d.Retention.Duration)
 	case lookup == v1alpha1.LookupNone, ra.Status.HasLimitation(v1alpha1.LimitationNoTaskListing):
 		return "the operator asks you: the job becomes Unknown"

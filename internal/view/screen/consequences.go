@@ -29,7 +29,7 @@ func ConsequenceOfCancel(job *v1alpha1.Delegation) Consequence {
 	switch {
 	case record.IsFinished(job):
 		return Consequence{
-			Effects: []string{"Nothing is sent. The job " + job.Name + " stays Failed and leaves the inbox.", final},
+			Effects: []string{"Nothing is sent. The job " + job.Name + " stays " + state.Phase(job) + ".", final},
 			Warning: "this also ends the jobs that wait for its results",
 		}
 	case state.NeedsDecision(job):

@@ -139,5 +139,5 @@ func DescribeAgentWithoutQuestion(reply *v1alpha1.Delegation) string {
 	if reply != nil && state.NeedsDecision(reply) {
 		return "may or may not have the reply"
 	}
-	return "needs nothing from you here"
+	return "has no open question"
 }

@@ -68,7 +68,7 @@ func TestTwoCommandsLeadFromNothingToAResult(t *testing.T) {
 	s.Kubectl("delete", "remoteagent", "finance")
 
 	add := "agent add finance " + agent.URL + " --bearer-from-secret finance/token"
-	expectOutput(t, s, add, exitSuccess, "finance created", "After a lost response: the operator replays the message")
+	expectOutput(t, s, add, exitSuccess, "finance created", "After a lost response: the operator sends the message again")
 	expectOutput(t, s, add, exitSuccess, "finance unchanged")
 
 	ran := s.Plugin("Reconcile September 2026", "create", "--agent", "finance", "--text", "-", "--file",

@@ -103,7 +103,7 @@ export default {
   async abandonReply(address) {
     const page = await open(address);
     await page.visit('inbox/pay');
-    assert.doesNotMatch(await page.innerText('main'), /needs nothing from you/);
+    assert.doesNotMatch(await page.innerText('main'), /has no open question/);
     await Promise.all([page.waitForEvent('load'), page.getByRole('link', { name: 'Decide about the reply' }).click()]);
     await see(page.locator('.sheet'), 'Pay 10?');
     await page.locator('article').getByRole('link', { name: 'Pay the suppliers' }).waitFor();

@@ -310,7 +310,8 @@ export default {
     assert.deepEqual(await findViolations(page), []);
 
     await page.visit('schedules');
-    await see(page, '02:00 Europe/Berlin');
+    await see(page, '0 2 * * * Europe/Berlin');
+    await see(page.locator('dd time'), /:00 GMT-[45]/);
     await see(page.locator('.runs time'), /GMT-[45]/);
     await photograph('schedules');
     for (const width of [1280, 390]) {
