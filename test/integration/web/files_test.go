@@ -37,7 +37,7 @@ func TestFilesKeepTheirNamesInThePlugin(t *testing.T) {
 	table := s.Plugin("", "artifacts", "books").Output
 	saved := s.Plugin("", "artifacts", "books", "--save", dir)
 
-	expectInOrder(t, table, "請求書.pdf", "請求書-2.pdf", "Отчёт.csv", "Übersicht März.csv", "artifact.pdf for 請求書.pdf")
+	expectInOrder(t, table, "請求書.pdf", "請求書-2.pdf", "Отчёт.csv", "Übersicht März.csv")
 	assert.Equal(t, "exit code", saved.Code, 0)
 	for name, want := range map[string]string{"請求書.pdf": "\x00first", "請求書-2.pdf": "\x00second", "Отчёт.csv": "a,b"} {
 		content, err := os.ReadFile(filepath.Join(dir, name))

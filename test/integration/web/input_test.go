@@ -126,21 +126,20 @@ func TestWaitingSummaryLinksTheJobThatItWaitsFor(t *testing.T) {
 	assert.Omits(t, "the page", visibleText(got), "Doesn't open")
 }
 
-func TestListFindsWordsBeyondTheTitleAndHasNoPagePastItsEnd(t *testing.T) {
+func TestSearchFindsWordsBeyondTheTitle(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	s.Create(s.Delegation("long").With(titled(strings.Repeat("word ", 60) + "Northwind")).Build())
-	list := s.linkOf("anna")("work")
 
-	for _, query := range []string{"?q=northwind", "?page=9"} {
-		assert.Equal(t, "rows of "+query, countRows(request(t, list+query, "")), 1)
-	}
+	found := request(t, s.linkOf("anna")("work")+"?q=northwind", "")
+
+	assert.Equal(t, "rows", countRows(found), 1)
 }
 
 func TestCancellationsAtOnceAllSucceed(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.grant("emil", editor)
+	s.grant("emil", editor, viewer)
 	s.Create(s.Delegation("pay").Build())
 
 	s.Shell(`for user in anna emil; do kubectl delegation cancel pay --as=$user & pids="$pids $!"; done

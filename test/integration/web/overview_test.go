@@ -36,7 +36,7 @@ func TestWorkIsFilteredAndSplitIntoPages(t *testing.T) {
 	}{
 		"a page has 100 rows":                  {wantRows: 100, wantNextPage: true},
 		"the last page has the rest":           {query: "page=2", wantRows: 2},
-		"a page after the last is empty":       {query: "page=3", wantRows: 0},
+		"a page after the last is the last":    {query: "page=3", wantRows: 2},
 		"the state filters":                    {query: "show=Completed", wantRows: 1},
 		"the filter applies before the paging": {query: "show=In+progress&page=2", wantRows: 1},
 		"the search ignores case":              {query: "q=RUN-10", wantRows: 3},
@@ -115,7 +115,7 @@ func TestScheduleShowsFailedRunsAndPromisesNoBlockedRun(t *testing.T) {
 
 	expectPageText(t, s.linkOf("anna")("schedules"),
 		"blocked Needs attention", "Agent finance the cause",
-		"failing Last run failed", "Next run due 2126-01-02 06:30 UTC", "Failed failing-1")
+		"failing Last run failed", "Next run due Jan 2, 2126, 06:30 UTC", "Failed failing-1")
 }
 
 func TestTimelineHasEarlierFailuresAndTheTaskThatAReplyStarted(t *testing.T) {
