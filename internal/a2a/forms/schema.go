@@ -179,7 +179,8 @@ func (s *SchemaRequest) PropertyValues(answer *Answer, handwritten *apiextension
 		input[s.decisionProperty] = answer.Decision == Approve
 	}
 
-	if len(input) == 0 && handwritten == nil && !answer.Explicit {
+	isEmptyOnPurpose := answer.Explicit && answer.Text == ""
+	if len(input) == 0 && handwritten == nil && !isEmptyOnPurpose {
 		return nil, AnswerError("reply", "the agent asks for structured input",
 			"provide the fields' values, or a data part")
 	}

@@ -138,5 +138,7 @@ func findViolation(field forms.Field, schema *jsonschema.Schema, value any) stri
 	if limit := field.Limit(keyword); limit != "" {
 		return "the form asks for " + limit
 	}
-	return "the form doesn't allow this (" + violation.ErrorKind.LocalizedString(message.NewPrinter(language.English)) + ")"
+
+	rule := violation.ErrorKind.LocalizedString(message.NewPrinter(language.English))
+	return "the form doesn't allow this (" + rule + ")"
 }

@@ -70,3 +70,14 @@ func TestASchemaThatCannotBeCheckedIsLeftToTheAgent(t *testing.T) {
 		})
 	}
 }
+
+func TestOptionalFieldsAreLeftEmptyOnlyOnPurpose(t *testing.T) {
+	schema := `{"schema":{"type":"object","properties":{"x":{"type":"string"},"y":{"type":"string"}}}}`
+	q := &Question{Request: forms.Read(frameworks.FormByFilename("structured-input-v1.json"), []byte(schema))}
+
+	_, emptyErr := q.Encode(forms.Answer{Explicit: true})
+	_, textErr := q.Encode(forms.Answer{Explicit: true, Text: "a value for neither field"})
+
+	assert.Same(t, "the error without input", emptyErr, nil)
+	assert.Contains(t, "the error for a text", fmt.Sprint(textErr), "structured input")
+}
