@@ -10,7 +10,7 @@ import (
 	"encoding/json"
 	"html/template"
 	"image"
-	_ "image/gif"
+	_ "image/gif" // registers the formats that are displayed inline
 	_ "image/jpeg"
 	_ "image/png"
 	"path"

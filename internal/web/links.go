@@ -126,7 +126,8 @@ func anchorTags(link string) (opening, closing string) {
 		return "", ""
 	}
 
-	return `<a href="` + escape(strings.ReplaceAll(link, " ", "%20")) + `" rel="noopener noreferrer" target="_blank">`, "</a>"
+	address := escape(strings.ReplaceAll(link, " ", "%20"))
+	return `<a href="` + address + `" rel="noopener noreferrer" target="_blank">`, "</a>"
 }
 
 // webHost returns the host of an HTTP(S) URL without user info, or "". It escapes non-ASCII to expose homoglyphs.

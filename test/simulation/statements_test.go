@@ -192,7 +192,8 @@ func canDeliver(job *v1alpha1.Delegation) bool {
 
 // checkWait checks that a job which no manager has started says so.
 func (r reader) checkWait(d *v1alpha1.Delegation) {
-	isLate := d.Status.Reason() == v1alpha1.ReasonWaitingForStart && d.Spec.NotBefore != nil && time.Since(d.Spec.NotBefore.Time) > noticeWithin
+	waits := d.Status.Reason() == v1alpha1.ReasonWaitingForStart && d.Spec.NotBefore != nil
+	isLate := waits && time.Since(d.Spec.NotBefore.Time) > noticeWithin
 	r.expect(!isLate || screen.IsIgnored(d, time.Now()), promiseStatement, "%s still starts at a time in the past", d.Name)
 }
 

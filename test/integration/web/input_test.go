@@ -53,7 +53,10 @@ func TestInputStaysAfterTheAgentRefusesIt(t *testing.T) {
 		form     string
 		want     []string
 	}{
-		"a form": {askWithSchema(orderSchema), "&field0=2&field1=A%26B", []string{`value="2"`, ">A&amp;B</textarea>", "copies: 2, payee: &#34;A&amp;B&#34;"}},
+		"a form": {
+			askWithSchema(orderSchema), "&field0=2&field1=A%26B",
+			[]string{`value="2"`, ">A&amp;B</textarea>", "copies: 2, payee: &#34;A&amp;B&#34;"},
+		},
 		"a text": {task("INPUT_REQUIRED", "To whom?", nil), "&text=Northwind", []string{">Northwind</textarea>"}},
 	}
 
