@@ -48,7 +48,7 @@ func (v *visit) showSchedules(ctx context.Context) error {
 	return v.render("schedules", "Schedules", page)
 }
 
-// NextRun returns when the next run is due, or "" if it may not start.
+// NextRun returns when the next run is due, or nil if it may not start.
 func (r scheduleRow) NextRun() *metav1.Time {
 	if r.Health.Cause != "" || screen.NextRun(r.DelegationSchedule) == "" {
 		return nil

@@ -37,7 +37,7 @@ type Answer struct {
 	// Text answers a plain question or a form's only field. Otherwise it is the reason for a rejection.
 	Text string
 	// Explicit is true if the user has stated that Text and Values are values. An untyped question then takes text that
-	// isn't JSON as a string, and a form whose fields are optional takes none.
+	// isn't JSON as a string, and a form of optional fields can be sent empty.
 	Explicit bool
 	// Message holds additional parts and metadata. Without a Decision or Values, it may be a handwritten reply.
 	Message v1alpha1.MessageTemplate

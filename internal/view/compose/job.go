@@ -55,7 +55,7 @@ func Cancel(d *v1alpha1.Delegation, author string) client.Patch {
 	return client.MergeFrom(before)
 }
 
-// IsCanceled reads d again, and reports whether it has spec.cancel. A second cancellation is refused.
+// IsCanceled reads d again, to tell whether a refused cancellation has only lost a race with another one.
 func IsCanceled(ctx context.Context, c client.Reader, d *v1alpha1.Delegation) bool {
 	current, _ := Find(ctx, c, d.Namespace, d.Name) // nil after an error
 	return current != nil && current.UID == d.UID && current.Spec.Cancel
