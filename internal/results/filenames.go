@@ -18,7 +18,7 @@ import (
 )
 
 // A result has two names. Its stored name is also a ConfigMap key, and so is ASCII. Its file name, which users see, is
-// derived from the entry's title whenever it is read.
+// derived from the entry's title whenever it is read. An artifactRef may hold either, so both are a stored format.
 
 const (
 	// reservedChars aren't allowed in a file name on Windows.

@@ -69,6 +69,20 @@ func TestStoredResultNames(t *testing.T) {
 	assert.Stored(t, "the list of names", strings.Join(names, " "), "Q3-report.csv Q3-report-2.csv ledger.csv artifact.csv")
 }
 
+// It may also use the file name that users see.
+func TestStoredResultFileNames(t *testing.T) {
+	csv := wire.ArtifactPart{MediaType: "text/csv", Content: []byte("a,b")}
+	var parts []results.Part
+	for _, title := range []string{"Q3 report", "q3 report", "Übersicht.txt", "reports/Q3: final?", "ledger"} {
+		parts = append(parts, results.Part{ArtifactPart: csv, Title: title})
+	}
+
+	names := results.FileNames(results.Describe(parts))
+
+	assert.Stored(t, "the list of file names", strings.Join(names, "|"),
+		"Q3 report.csv|q3 report-2.csv|Übersicht.txt|Q3- final-.csv|ledger.csv")
+}
+
 func TestStoredResultDigestAndBucketKey(t *testing.T) {
 	const hash = "9834876dcfb05cb167a5c24953eba58c4ac89b1adf57f28f2f9d09af107ee8f0"
 	d := &v1alpha1.Delegation{ObjectMeta: metav1.ObjectMeta{Namespace: "finance", Name: "pay"}}
