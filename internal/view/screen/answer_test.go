@@ -14,11 +14,12 @@ import (
 
 func TestReplyToAFormIsQuotedAsItsValues(t *testing.T) {
 	for preview, want := range map[string]string{
-		`{"amount":5,"payee":"A \u0026 B"}`:                           `“amount: 5, payee: "A & B"”`,
-		`{"payee":"A\u202eB"}`:                                        `“payee: "A\u202eB"”`,
-		`{"resume":{"` + strings.Repeat("6fd3", 8) + `":true}}`:       "“true”",
-		`{"resume":true,"goto":"pay"}`:                                `“resume: true, goto: "pay"”`,
-		`{"id":"1","name":"adk_request_input","response":{"rate":2}}`: "“rate: 2”",
+		`{"amount":5,"payee":"A \u0026 B"}`:                             `“amount: 5, payee: "A & B"”`,
+		`{"payee":"A\u202eB"}`:                                          `“payee: "A\u202eB"”`,
+		`{"resume":{"` + strings.Repeat("6fd3", 8) + `":true}}`:         "“true”",
+		`{"resume":true,"goto":"pay"}`:                                  `“resume: true, goto: "pay"”`,
+		`{"id":"1","name":"adk_request_input","response":{"rate":2}}`:   "“rate: 2”",
+		`{"id":"1","name":"adk_request_input","response":{"result":2}}`: "“2”",
 	} {
 		assert.Equal(t, preview, QuoteReply(&v1alpha1.Reply{Preview: preview}), want)
 	}

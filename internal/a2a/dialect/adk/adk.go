@@ -142,6 +142,9 @@ func (Dialect) ReadReply(part forms.Part, reply *dialect.Reply) {
 
 	if part.Data.Get("name").Str == inputFunction && part.Data.Get("@keys").Raw == `["id","name","response"]` {
 		reply.Entered = response
+		if response.Get("@keys").Raw == `["result"]` {
+			reply.Entered = result
+		}
 	}
 	if plainResponse.MatchString(part.Data.Raw) {
 		reply.Summary = summarize(response)
