@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
+	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
 // atOnce returns a script that runs a command four times in parallel, and fails if one of them does. $i is its number.
@@ -18,8 +19,9 @@ func TestRefinementsAtOnceGetANameEach(t *testing.T) {
 	t.Parallel()
 	s := cluster.Space(t)
 	s.Create(s.Message("draft", "Write").Build())
+	server := s.StartRace(harness.CreateDelegation, 4)
 
-	s.Shell(atOnce(`kubectl delegation refine draft "Change $i"`))
+	s.Shell(atOnce(`kubectl delegation refine draft "Change $i" --server=` + server))
 
 	names := s.Kubectl("get", "delegations", "-o", "jsonpath={.items[*].metadata.name}")
 	assert.Equal(t, "Delegations", names, "draft draft-refine-1 draft-refine-2 draft-refine-3 draft-refine-4")

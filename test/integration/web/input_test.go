@@ -4,6 +4,7 @@
 package web
 
 import (
+	"encoding/json"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -57,7 +58,9 @@ func TestInputStaysAfterTheAgentRefusesIt(t *testing.T) {
 			askWithSchema(orderSchema), "&field0=2&field1=A%26B",
 			[]string{`value="2"`, ">A&amp;B</textarea>", "copies: 2, payee: &#34;A&amp;B&#34;"},
 		},
-		"a text": {task("INPUT_REQUIRED", "To whom?", nil), "&text=Northwind", []string{">Northwind</textarea>"}},
+		"an ADK workflow's number": {askLikeADK(`{"type":"integer"}`), "&field0=27", []string{`value="27"`}},
+		"an ADK workflow's text":   {askLikeADK(`{"type":"string"}`), "&field0=Northwind", []string{">Northwind</textarea>"}},
+		"a text":                   {task("INPUT_REQUIRED", "To whom?", nil), "&text=Northwind", []string{">Northwind</textarea>"}},
 	}
 
 	for name, tc := range tests {
@@ -76,6 +79,17 @@ func TestInputStaysAfterTheAgentRefusesIt(t *testing.T) {
 			expectResponse(t, request(t, page, ""), http.StatusOK, tc.want...)
 		})
 	}
+}
+
+func askLikeADK(schema string) object {
+	args := object{"interruptId": "c-1", "message": "Which order?", "response_schema": json.RawMessage(schema)}
+	asking := task("INPUT_REQUIRED", "", nil)
+	asking["status"].(object)["message"].(object)["parts"] = []object{{
+		"data":     object{"id": "c-1", "name": "adk_request_input", "args": args},
+		"metadata": object{"adk_type": "function_call", "adk_is_long_running": true},
+	}}
+
+	return asking
 }
 
 func (s scene) startRefusingReplies(question object, reason string) {
@@ -144,8 +158,9 @@ func TestCancellationsAtOnceAllSucceed(t *testing.T) {
 	s := newScene(t)
 	s.grant("emil", editor, viewer)
 	s.Create(s.Delegation("pay").Build())
+	server := s.StartRace(harness.AmendDelegation, 2)
 
-	s.Shell(`for user in anna emil; do kubectl delegation cancel pay --as=$user & pids="$pids $!"; done
+	s.Shell(`for user in anna emil; do kubectl delegation cancel pay --as=$user --server=` + server + ` & pids="$pids $!"; done
 		for pid in $pids; do wait $pid || exit; done`)
 
 	assert.Equal(t, "spec.cancel", s.Get("pay").Spec.Cancel, true)
