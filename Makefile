@@ -544,6 +544,12 @@ $(addprefix $(TOOLS)/,actionlint argocd cosign goreleaser redis-server ruff shel
 	micromamba create --yes --quiet --prefix $(abspath $(BIN)/conda-forge-$*) --override-channels --channel conda-forge $(CONDA_PACKAGE)
 	@mkdir -p $(@D) && ln -sf ../conda-forge-$*/bin/$* $@
 
+# A release builds the wheel with this pinned backend, instead of the newest one that the package allows.
+$(TOOLS)/hatchling: | $(TOOLS)/uv $(PYTHON_DIR)/bin/python3
+	$(TOOLS)/uv venv --quiet --clear --python $(PYTHON_DIR)/bin/python3 $(BIN)/venvs/hatchling
+	$(TOOLS)/uv pip install --quiet --python $(BIN)/venvs/hatchling hatchling==1.33.0
+	ln -sf ../venvs/hatchling/bin/hatchling $@
+
 $(TOOLS)/kubectl-krew:
 	GOBIN=$(abspath $(@D)) go install sigs.k8s.io/krew/cmd/krew@v0.4.3
 	mv $(@D)/krew $@
