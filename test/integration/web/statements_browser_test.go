@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
@@ -71,6 +73,41 @@ func TestHeldUpScheduleNamesItsRun(t *testing.T) {
 	s.browse("readHeldUpSchedules", s.webUIOf("anna"))
 
 	assert.Contains(t, "describe", s.Shell("kubectl delegation describe slow"), "Runs are held up: a due run can't start until slow-")
+}
+
+func TestSummaryLeadsToTheCommandThatStartsItsLastJob(t *testing.T) {
+	needFullRun(t)
+	s := newScene(t)
+	s.StartManager()
+	s.newDelivery("good", "now").start()
+	s.AwaitPhase("good", v1alpha1.PhaseCompleted)
+
+	later := s.Script("later", "now").Agent("good").Build()
+	later.Spec.NotBefore = &metav1.Time{Time: time.Now().Add(time.Hour)}
+	batch := &v1alpha1.ValueSource{ResultsOf: &v1alpha1.ResultsReference{Delegations: []string{"good", "later"}}}
+	s.Create(later, s.Script("sum", "now").Agent("good").Part(v1alpha1.Part{ValueFrom: batch}).Build())
+
+	s.browse("startAwaitedJob", s.webUIOf("anna"), issueToken("anna", time.Hour))
+
+	s.AwaitPhase("later", v1alpha1.PhaseCompleted)
+}
+
+func TestAgentsShowWhenTheyLastResponded(t *testing.T) {
+	needFullRun(t)
+	s := newScene(t)
+	s.StartManager()
+	s.newDelivery("good", "now").start()
+	s.Create(s.RemoteAgent("http://" + harness.FreeAddress(t)).Build())
+
+	s.browse("readLastResponse", s.webUIOf("anna"))
+}
+
+func TestOpenPageSaysThatAccessWasRevoked(t *testing.T) {
+	needFullRun(t)
+	s := newScene(t)
+	s.Create(s.Delegation("pay").Build())
+
+	s.browse("loseAccess", s.webUIOf("anna"))
 }
 
 func TestTimelineShowsTheCancellationOfAFailedOrUnknownJob(t *testing.T) {

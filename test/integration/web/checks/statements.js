@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
 import { kubectl, see, press, choose, scrollsSideways, open, findViolations } from '../browser.js';
 
 // inspect checks the page at desktop and phone width, and writes its screenshots to .local/screenshots.
@@ -45,6 +46,39 @@ export default {
     await see(page.locator('#schedule-slow'), /a due run can't start until slow-\S+ ends/);
     assert.deepEqual(await page.locator('h2 + .state').allInnerTexts(), ['Runs are held up', 'Runs are held up']);
     await inspect(page, 'held-up');
+  },
+
+  async startAwaitedJob(address, token) {
+    const page = await open(address);
+    await page.visit('conversation/sum');
+    await see(page, '1 of 2 done');
+    await inspect(page, 'waiting-summary');
+
+    await page.getByRole('link', { name: 'later', exact: true }).first().click();
+    const command = await page.getByText('To start it now instead').locator('code').innerText();
+    await inspect(page, 'start-now');
+    execSync(`${command} --token=${token}`); // a page never shows the credentials
+    await see(page.locator('#summary'), 'Completed');
+  },
+
+  async readLastResponse(address) {
+    const page = await open(address);
+    await page.visit('agents');
+
+    await see(page.locator('#agent-good'), 'Last responded on');
+    assert.doesNotMatch(await page.innerText('#agent-finance'), /Last responded/);
+    await inspect(page, 'last-response');
+  },
+
+  async loseAccess(address) {
+    const page = await open(address);
+    page.setDefaultTimeout(120_000); // an idle page learns it when it renews its stream
+    await page.visit('work');
+    await see(page, 'Live');
+
+    kubectl('delete', 'rolebindings', '--all');
+    await see(page, 'You may no longer read this namespace');
+    await inspect(page, 'revoked');
   },
 
   async readCancellations(address) {
