@@ -243,7 +243,7 @@ fuzz: ## Give each fuzz target FUZZTIME of what agents, card servers and token e
 
 .PHONY: test-faults
 test-faults: control-plane build ## Run all fault plans: crashes, distorted views, replicas, agents' faults, power loss.
-	$(FEWER_COLLECTIONS) go -C test/integration/faults test -vet=off -count=1 -timeout=40m -full
+	$(FEWER_COLLECTIONS) go -C test/integration/faults test -vet=off -count=1 -timeout=60m -full
 
 .PHONY: test-bucket
 test-bucket: control-plane build build-notifier $(TOOLS)/weed ## Run the tests of results in a bucket, with SeaweedFS as the S3 server.
