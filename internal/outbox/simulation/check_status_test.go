@@ -32,7 +32,7 @@ func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 	s.checkGrounds(next)
 	s.checkClass(next)
 	s.checkSucceeded(next)
-	s.checkDeadlinePause(old, next)
+	s.checkDeadlinePause(write, old, next)
 	s.checkDeadlineRestart(old, next)
 }
 
@@ -297,14 +297,14 @@ func (s *sim) checkSucceeded(d *v1alpha1.Delegation) {
 }
 
 // checkDeadlinePause checks that only a wait for a user, for another job or for the start time stops a deadline.
-func (s *sim) checkDeadlinePause(old, next *v1alpha1.Delegation) {
+func (s *sim) checkDeadlinePause(write *writeRequest, old, next *v1alpha1.Delegation) {
 	if old.Status.Delivery.Internal.DeadlinePaused || !next.Status.Delivery.Internal.DeadlinePaused {
 		return
 	}
 
 	reason := next.Status.Reason()
 	waitsForJob := len(next.Spec.Refines) > 0 || reason == v1alpha1.ReasonWaitingForContext || reason == v1alpha1.ReasonWaitingForDelegation
-	waitsForStart := reason == v1alpha1.ReasonWaitingForStart || startsAfter(next, s.now())
+	waitsForStart := reason == v1alpha1.ReasonWaitingForStart || startsAfter(next, write.sentAt)
 	waits := next.Spec.Suspend || waitsForJob || waitsForStart
 	if !waits || isReply(next) || next.Status.Delivery.State == v1alpha1.DeliveryInDoubt {
 		s.violate(promiseInTime, "the deliveryDeadline of %s stops while it is %s", next.Name, reason)

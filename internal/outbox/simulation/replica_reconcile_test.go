@@ -268,6 +268,7 @@ func (r *fakeReplica) newWrite(scope *reconcileScope, verb writeVerb, step outbo
 		desired: desired,
 		replica: r,
 		step:    step,
+		sentAt:  r.sim.now(),
 		content: scope.body.Content,
 	}
 }

@@ -148,6 +148,8 @@ type writeRequest struct {
 	// replica makes the write, to carry out step. Both are nil for a user's write.
 	replica *fakeReplica
 	step    outbox.Step
+	// sentAt is when the replica made the request.
+	sentAt time.Time
 	// content is what could be read of the message.
 	content wire.Content
 	// attempt is the one that a write of the journal is for.
