@@ -38,7 +38,8 @@ func (s *sim) checkStatus(write *writeRequest, old, next *v1alpha1.Delegation) {
 
 // checkRetryNeedsForce compares the field with the decision about a request without force.
 func (s *sim) checkRetryNeedsForce(d *v1alpha1.Delegation) {
-	if !record.CanRetry(d) || !record.IsFinished(d) {
+	// A job that is about to be marked as done refuses a retry with force too.
+	if !record.CanRetry(d) || !record.IsFinished(d) || record.Read(d).HasPendingDone() {
 		return
 	}
 
