@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
@@ -163,7 +164,7 @@ func (r reader) checkReply(job *v1alpha1.Delegation) {
 	reply := r.w.get(job.Namespace, question.Reply.Name)
 	statement := screen.DescribeFinalReply(job, question, reply)
 	if reply.UID == question.Reply.UID && strings.HasSuffix(statement, "has the reply") {
-		received := r.w.hasReceived(reply.Status.Delivery.MessageID)
+		received := r.w.hasReceived(record.Read(reply).SentMessageID()) // its status may be written after its job's
 		r.expect(received, promiseStatement, "%s says %q, but the agent lacks it", job.Name, statement)
 	}
 }
