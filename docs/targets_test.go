@@ -20,7 +20,8 @@ func TestMakeKnowsHowToRunEachTargetInItsHelp(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	args := []string{"--directory=..", "--dry-run", "IMG=manager"}
+	// Without OPTIMIZE, the Makefile would call the Go of releases, which downloads it.
+	args := []string{"--directory=..", "--dry-run", "IMG=manager", "OPTIMIZE=true"}
 	for _, m := range documentedTarget.FindAllStringSubmatch(string(makefile), -1) {
 		args = append(args, m[1])
 	}
