@@ -20,7 +20,7 @@ func TestMakeKnowsHowToRunEachTargetInItsHelp(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// Without OPTIMIZE, the Makefile would call the Go of releases, which downloads it.
+	// OPTIMIZE skips the Makefile's go env, which would download the Go version of releases.
 	args := []string{"--directory=..", "--dry-run", "IMG=manager", "OPTIMIZE=true"}
 	for _, m := range documentedTarget.FindAllStringSubmatch(string(makefile), -1) {
 		args = append(args, m[1])

@@ -69,7 +69,7 @@ func TestStoredResultNames(t *testing.T) {
 	assert.Stored(t, "the list of names", strings.Join(names, " "), "Q3-report.csv Q3-report-2.csv ledger.csv artifact.csv")
 }
 
-// It may also use the file name that users see.
+// A job may also refer to a result by the file name that users see.
 func TestStoredResultFileNames(t *testing.T) {
 	csv := wire.ArtifactPart{MediaType: "text/csv", Content: []byte("a,b")}
 	var parts []results.Part
