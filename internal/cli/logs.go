@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -27,8 +28,8 @@ arguments and its result or error. Calls show only if the agent's framework repo
 
 The command reads the task from the agent, and stores nothing. You need permission to get the RemoteAgent and its
 credentials, and to port-forward to an agent in the cluster. Values that the conversation has taken from Secrets are
-redacted where they occur whole. If you can't read one of those Secrets, or it has changed since, you see only the
-names and outcomes of the calls.
+redacted where they occur whole. You see only the names and outcomes of the calls if you can't read one of those
+Secrets, if it has changed since, or if a reply that may have used one is gone.
 
 -o json prints one object per line, and cuts nothing. With --follow, a call is printed again when its outcome changes.`
 
@@ -51,6 +52,8 @@ type logsCommand struct {
 
 func (p *plugin) logs() *cobra.Command {
 	l := &logsCommand{plugin: p, printed: map[[sha256.Size]byte]int{}}
+	l.secrets.replies = map[types.UID]*v1alpha1.Delegation{}
+
 	c := &cobra.Command{
 		Use:               "logs NAME",
 		Short:             "Print what the agent has said and called for a job",
@@ -168,6 +171,10 @@ func (l *logsCommand) printTask(
 	result, err := getTask(ctx, agent, job, agentclient.CallOptions{Transcript: true, Secrets: l.secrets.values})
 	if err != nil {
 		return result, err
+	}
+
+	if err := l.secrets.checkReplies(job, result.Task); err != nil {
+		l.withholdTexts(&l.secrets, err)
 	}
 
 	entries := screen.LogEntries(result.Task)

@@ -6,16 +6,19 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 	"github.com/delegation-dev/delegation-operator/internal/record"
 )
 
@@ -24,6 +27,8 @@ type conversationSecrets struct {
 	values []string
 	// incomplete is true if a value couldn't be read, so that any text of the task may quote it.
 	incomplete bool
+	// replies are the job's replies that were read. Their values stay known after they are deleted.
+	replies map[types.UID]*v1alpha1.Delegation
 	// jobVersion is the job's resourceVersion at the last read. A reply changes the job before it is sent.
 	jobVersion string
 }
@@ -34,19 +39,22 @@ func (p *plugin) refreshSecrets(ctx context.Context, job *v1alpha1.Delegation, s
 		return nil
 	}
 
-	senders, err := p.listSecretSenders(ctx, job)
+	messages, err := p.listConversation(ctx, job)
 	if err != nil {
 		return err
 	}
 
-	for _, sender := range senders {
-		values, err := p.readSentSecrets(ctx, sender)
+	for _, message := range messages {
+		values, err := p.readSentSecrets(ctx, message)
 		if err != nil {
-			p.note("warning: only the names and outcomes of calls are shown, because the task may quote a Secret: %v", err)
-			secrets.incomplete = true
+			p.withholdTexts(secrets, err)
 			return nil
 		}
+
 		secrets.values = append(secrets.values, values...)
+		if isReplyTo(job, message) {
+			secrets.replies[message.UID] = message
+		}
 	}
 
 	slices.Sort(secrets.values)
@@ -55,8 +63,63 @@ func (p *plugin) refreshSecrets(ctx context.Context, job *v1alpha1.Delegation, s
 	return nil
 }
 
-// listSecretSenders returns the Delegations whose values from Secrets a job's task may quote.
-func (p *plugin) listSecretSenders(ctx context.Context, job *v1alpha1.Delegation) ([]*v1alpha1.Delegation, error) {
+// withholdTexts marks the secrets as incomplete, and says why the first time.
+func (p *plugin) withholdTexts(secrets *conversationSecrets, cause error) {
+	if !secrets.incomplete {
+		p.note("warning: only the names and outcomes of calls are shown, because the task may quote a Secret: %v", cause)
+	}
+	secrets.incomplete = true
+}
+
+// checkReplies returns an error if the task may quote a reply of which it is unknown what it took from Secrets.
+func (s *conversationSecrets) checkReplies(job *v1alpha1.Delegation, task *wire.Task) error {
+	for _, reply := range recordedReplies(job) {
+		// Unless HasMore is set, the reply had only text and data from its own spec.
+		if reply.HasMore && s.replies[reply.UID] == nil {
+			return fmt.Errorf("the reply %s was deleted", reply.Name)
+		}
+	}
+
+	// The status keeps only the last questions, and none from before the job was created again. Replies are counted,
+	// because an agent may change their ids.
+	known := sets.New[types.UID]()
+	for _, question := range job.Status.Questions {
+		if question.Reply != nil {
+			known.Insert(question.Reply.UID)
+		}
+	}
+	for uid, reply := range s.replies {
+		if reply.Status.TaskID == task.ID {
+			known.Insert(uid)
+		}
+	}
+
+	first := max(0, task.IndexOfUserMessage(job.Status.Delivery.MessageID))
+	if len(task.UserMessages)-first-1 > known.Len() {
+		return errors.New("it has a reply that the cluster doesn't know")
+	}
+	return nil
+}
+
+// recordedReplies returns the replies that a job's status lists, including those to its earlier tasks.
+func recordedReplies(job *v1alpha1.Delegation) []v1alpha1.Reply {
+	var replies []v1alpha1.Reply
+	for _, retry := range job.Status.RetryHistory {
+		for _, question := range retry.Questions {
+			replies = append(replies, question.Reply)
+		}
+	}
+
+	for _, question := range job.Status.Questions {
+		if question.Reply != nil {
+			replies = append(replies, *question.Reply)
+		}
+	}
+	return replies
+}
+
+// listConversation returns a job, its replies, and the other Delegations whose values from Secrets its task may quote.
+func (p *plugin) listConversation(ctx context.Context, job *v1alpha1.Delegation) ([]*v1alpha1.Delegation, error) {
 	selector := repliesTo(job)
 	if job.Spec.ContextID != "" || len(job.Spec.Refines) > 0 {
 		selector = fields.Everything() // no field selects the other jobs of a context
@@ -68,10 +131,14 @@ func (p *plugin) listSecretSenders(ctx context.Context, job *v1alpha1.Delegation
 	}
 
 	conversation := sets.New(record.ConversationKeys(job)...)
-	senders := filter(others.items, func(d *v1alpha1.Delegation) bool {
-		return conversation.HasAny(record.SecretUseKeys(d)...)
+	messages := filter(others.items, func(d *v1alpha1.Delegation) bool {
+		return isReplyTo(job, d) || conversation.HasAny(record.SecretUseKeys(d)...)
 	})
-	return union([]*v1alpha1.Delegation{job}, senders), nil
+	return union([]*v1alpha1.Delegation{job}, messages), nil
+}
+
+func isReplyTo(job, d *v1alpha1.Delegation) bool {
+	return d.Spec.Continues != nil && d.Spec.Continues.Name == job.Name
 }
 
 // readSentSecrets returns the values that a message has taken from Secrets. It fails if one may have changed since.

@@ -134,9 +134,21 @@ func replyToRefund(r *trial, reply func(*trial)) (d *v1alpha1.Delegation, hasAsk
 	}
 
 	reply(r)
-	return r.observe(harness.Patience, func(d *v1alpha1.Delegation) bool {
+	d = r.observe(harness.Patience, func(d *v1alpha1.Delegation) bool {
 		return hasEnded(d) || len(d.Status.Questions) > 1
-	}), true
+	})
+
+	r.expectWholeLogs()
+	return d, true
+}
+
+// expectWholeLogs checks that logs takes none of the framework's own messages for a reply that may quote a Secret.
+func (r *trial) expectWholeLogs() {
+	r.t.Helper()
+
+	if ran := r.space.Plugin("", "logs", r.job, "--yes"); ran.Code != 0 || strings.Contains(ran.Output, "may quote a Secret") {
+		r.t.Errorf("logs: exit code %d: %s; want the conversation", ran.Code, ran.Output)
+	}
 }
 
 func approveRefund(reply func(*trial)) func(*trial) string {
@@ -314,8 +326,10 @@ func followUp(r *trial) string {
 
 	r.job += "-refined"
 	r.plugin("refine", first, "Which order was it?", "--name", r.job)
+	refined := r.awaitEnd()
 
-	return r.describe(r.awaitEnd(), "It was order ID.", 0)
+	r.expectWholeLogs()
+	return r.describe(refined, "It was order ID.", 0)
 }
 
 // observeToolRun returns when the tool has run, or after limit.

@@ -200,3 +200,60 @@ func TestLogsHideTheSecretsOfAConversation(t *testing.T) {
 		assert.Equal(t, "the output", collapseSpaces(ran.Stdout), "call pay succeeded")
 	})
 }
+
+func TestLogsHideTheTextsIfAReplyThatMayHaveUsedASecretIsGone(t *testing.T) {
+	t.Parallel()
+
+	// replied returns the reply's name once the agent has accepted it, called a tool, and completed the task.
+	replied := func(t *testing.T, content string) (s *harness.Space, agent *narrator, reply string) {
+		s = cluster.Space(t)
+		agent = startNarrator(t, s)
+		agent.end("TASK_STATE_INPUT_REQUIRED")
+		s.Create(s.Secret("bank", map[string]string{"pin": "hunter2"}))
+		s.Create(s.Message("pay", "Pay").Build())
+		s.AwaitPhase("pay", v1alpha1.PhaseInputRequired)
+
+		requireOutput(t, s, "reply pay "+content, exitSuccess)
+		harness.Eventually(t, harness.Patience, "the agent to accept the reply", func(context.Context) (bool, string) {
+			return s.Get("pay").Status.Questions[0].IsReplied(), ""
+		})
+		agent.call("pay", `{}`)
+		agent.finishCall("pay", `"paid"`)
+		agent.end("TASK_STATE_COMPLETED")
+		s.AwaitPhase("pay", v1alpha1.PhaseCompleted)
+
+		return s, agent, s.Get("pay").Status.Questions[0].Reply.Name
+	}
+
+	t.Run("a reply from a Secret", func(t *testing.T) {
+		t.Parallel()
+		s, _, reply := replied(t, "--from-secret bank/pin")
+		expectOutput(t, s, "logs pay --yes", exitSuccess, "user (redacted)")
+
+		s.Kubectl("delete", "delegation", reply)
+
+		ran := expectOutput(t, s, "logs pay --yes", exitSuccess, "the reply "+reply+" was deleted")
+		assert.Equal(t, "the output", collapseSpaces(ran.Stdout), "call pay succeeded")
+	})
+
+	t.Run("a reply that the job's status doesn't list", func(t *testing.T) {
+		t.Parallel()
+		s, agent, _ := replied(t, `--data {"pin":1234}`)
+
+		agent.change(func() {
+			agent.history = append(agent.history, json.RawMessage(`{"messageId": "r", "role": "ROLE_USER", "parts": [{"text": "hunter2"}]}`))
+		})
+
+		ran := expectOutput(t, s, "logs pay --yes", exitSuccess, "a reply that the cluster doesn't know")
+		assert.Equal(t, "the output", collapseSpaces(ran.Stdout), "call pay succeeded")
+	})
+
+	t.Run("but not a reply whose content was in its spec", func(t *testing.T) {
+		t.Parallel()
+		s, _, reply := replied(t, `--data {"pin":1234}`)
+
+		s.Kubectl("delete", "delegation", reply)
+
+		expectOutput(t, s, "logs pay --yes", exitSuccess, "user Pay call pay {} succeeded: paid")
+	})
+}
