@@ -199,6 +199,7 @@ FORMATS += 2488dbea
 FORMATS += 0c9309b0
 FORMATS += 320f4211
 FORMATS += 1be77be2
+FORMATS += a9bee494
 UPGRADE_FROM ?= $(if $(filter true,$(CI)),$(lastword $(FORMATS)),$(FORMATS))
 
 $(BIN)/formats/%/manager:

@@ -13,7 +13,8 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/harness"
 )
 
-// Format 4 has joined only the main results of a batch. The bytes of such a summary must not change.
+// Format 4 has joined only the main results of a batch, and later formats add their attachments. An upgrade must not
+// change the bytes of either kind of summary.
 
 const summaryManifest = `apiVersion: a2a.delegation.dev/v1alpha1
 kind: Delegation

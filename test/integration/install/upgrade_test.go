@@ -43,8 +43,8 @@ func testUpgrade(t *testing.T, commit string) {
 	op := installOperator(t, earlier)
 	upgraded := op.newTeam()
 	op.start(earlier)
-	upgraded.runSchedule()
-	hasSummaries := commit == "1be77be2"
+	storedSchedule := upgraded.runSchedule()
+	hasSummaries := op.hasField("resultsOf")
 	if hasSummaries {
 		upgraded.beginSummaries()
 	}
@@ -96,7 +96,7 @@ func testUpgrade(t *testing.T, commit string) {
 		assert.Equal(t, "the runs", len(s.Runs()["nightly"]), 1)
 		assert.Equal(t, "the ledger", upgraded.payer.entry("nightly"), ledgerEntry{Starts: 1, Payments: 1})
 		assert.Equal(t, "safeToRepeat", schedule.Spec.Template.Spec.SafeToRepeat, true)
-		assert.Equal(t, "the store", schedule.Spec.Template.Spec.Output.Store, v1alpha1.OutputConfigMap)
+		assert.Equal(t, "the store", schedule.Spec.Template.Spec.Output.Store, storedSchedule.Spec.Template.Spec.Output.Store)
 	})
 
 	upgraded.each("a manifest still applies", unfinishedStories, func(p *player) {

@@ -53,7 +53,7 @@ func installOperator(t *testing.T, v version) *operator {
 	chart := filepath.Join(v.programs, "chart")
 	op.helm("install", release, chart, "--create-namespace", "--set=approverPolicy.enabled=true,egress.allow={127.0.0.0/8}")
 	op.system.Kubectl("wait", "--for=condition=Established", "crd", "--all")
-	op.hasOnUnknown = strings.Contains(op.system.Kubectl("get", "crd", "--output=yaml"), "onUnknown:")
+	op.hasOnUnknown = op.hasField("onUnknown")
 
 	address := harness.FreeAddress(t)
 	op.managerArgs = []string{
@@ -63,6 +63,11 @@ func installOperator(t *testing.T, v version) *operator {
 		"--push-key-file=" + writeFile(t, "key", strings.Repeat("k", 32)),
 	}
 	return op
+}
+
+// hasField reports whether one of the installed CRDs has a field with that name.
+func (op *operator) hasField(name string) bool {
+	return strings.Contains(op.system.Kubectl("get", "crd", "--output=yaml"), " "+name+":\n")
 }
 
 // start runs the manager of a version, and replaces each proxy with that of the version.
@@ -176,8 +181,8 @@ func (team *team) shell(commands string) {
 	runShell(team.op.t, team.dir, commands, "KUBECONFIG="+team.Kubeconfig())
 }
 
-// runSchedule creates a schedule, and waits for its only run of the year.
-func (team *team) runSchedule() {
+// runSchedule creates a schedule, and returns it after its only run of the year.
+func (team *team) runSchedule() *v1alpha1.DelegationSchedule {
 	cron, _ := harness.OnceSoon()
 	team.apply(`apiVersion: a2a.delegation.dev/v1alpha1
 kind: DelegationSchedule
@@ -190,7 +195,7 @@ spec:
       message: {parts: [{text: nightly pay}]}
       ` + repeatable)
 
-	team.AwaitSchedule("nightly", "to have run", func(*v1alpha1.DelegationSchedule) bool {
+	return team.AwaitSchedule("nightly", "to have run", func(*v1alpha1.DelegationSchedule) bool {
 		runs := team.Runs()["nightly"]
 		return len(runs) > 0 && runs[0].Status.Phase.Finished()
 	})
