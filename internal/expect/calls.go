@@ -42,6 +42,12 @@ func (r Response) toolCalls() []toolCall {
 		if call.Stage == wire.CallAwaitingApproval && r.mayBeApproved(call) {
 			call.Stage = wire.CallStarted
 		}
+		// It is no work, but it still contradicts a report of success.
+		if call.Stage == wire.CallUnsent && r.reportsSuccess() {
+			call.Stage = wire.CallReturned
+			call.Error = true
+		}
+
 		if call.Stage == wire.CallStarted || call.Stage == wire.CallReturned {
 			calls = append(calls, judgeCall(call))
 		}
@@ -58,6 +64,10 @@ func (r Response) mayBeApproved(call wire.Call) bool {
 
 	hasFailed := r.Task.State == v1alpha1.TaskStateFailed || r.Task.State == v1alpha1.TaskStateRejected
 	return hasFailed || call.Turn < r.lastTurn()
+}
+
+func (r Response) reportsSuccess() bool {
+	return r.Task == nil || r.Task.State == v1alpha1.TaskStateCompleted
 }
 
 // lastTurn returns the number of the task's user messages.

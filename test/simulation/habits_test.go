@@ -82,6 +82,7 @@ func (t team) inventScript(name string) script {
 		s.FailedReads = 1
 	}
 
+	s.FailsUnsent = s.Failures > 0 && t.w.newDice("unsent", s.Name).chance(50)
 	s.HasLargeResult = s.HasLargeResult && t.mayUseStore(s)
 	return s
 }

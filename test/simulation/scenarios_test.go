@@ -84,6 +84,7 @@ func allScenarios() map[string]func(*world) {
 		longHistoryScenarios,
 		migrationScenarios,
 		readScenarios,
+		unsentScenarios,
 		newestCallScenarios,
 		pollScenarios,
 		pushScenarios,

@@ -37,6 +37,8 @@ type script struct {
 	Failures int `json:"failures,omitempty"`
 	// FailsAfterWork makes those tasks pay and produce their result before they fail.
 	FailsAfterWork bool `json:"failsAfterWork,omitempty"`
+	// FailsUnsent makes those tasks withdraw a call as unsent, unless they have paid.
+	FailsUnsent bool `json:"failsUnsent,omitempty"`
 	// ToolFault is what goes wrong in the tool of those tasks, after it has paid.
 	ToolFault toolFault `json:"toolFault,omitempty"`
 	// Evidence makes the task call the tool "pay", and the job expect one kind of evidence of that.
@@ -205,6 +207,9 @@ func (t *task) historyIn(state v1alpha1.TaskState) []json.RawMessage {
 	}
 	if t.failsToRead && state == completed {
 		return slices.Concat(t.history, failedRead)
+	}
+	if t.withdrawsCallIn(state) {
+		return slices.Concat(t.history, unsentCall)
 	}
 	if !t.hasCalledToolIn(state) {
 		return t.history

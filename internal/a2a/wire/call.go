@@ -63,6 +63,8 @@ const (
 //	   │                           ▲
 //	   └──► awaiting approval ─────┘
 //	               └─────────────► rejected
+//
+// The agent can also withdraw a call that is started or awaits approval as unsent, and may then start it again.
 type CallStage int
 
 // The stages of a call.
@@ -71,6 +73,7 @@ const (
 	CallAwaitingApproval
 	CallRejected
 	CallReturned
+	CallUnsent
 )
 
 // ToolReport is a framework's report of either a call or its result. Name is empty if it is about no call.

@@ -100,8 +100,10 @@ func mergeReports(reports []ToolReport) []Call {
 // because an agent repeats a call after a crash, and because all calls may share an id.
 func (c Call) isContinuedBy(next Call) bool {
 	switch {
-	case c.Stage == CallAwaitingApproval:
+	case c.Stage == CallAwaitingApproval, c.Stage == CallUnsent:
 		return true
+	case next.Stage == CallUnsent:
+		return c.Stage == CallStarted // a call that has returned has run
 	case next.Stage == CallStarted:
 		return false
 	case c.Stage == CallStarted, next.Stage == CallAwaitingApproval:
@@ -125,7 +127,7 @@ func (c Call) advance(next Call) Call {
 
 	if c.Stage == CallAwaitingApproval {
 		hasRun := next.Stage == CallReturned && c.Turn < next.Turn
-		if !hasRun && next.Stage != CallRejected {
+		if !hasRun && next.Stage != CallRejected && next.Stage != CallUnsent {
 			return c // a placeholder, or a copy of an earlier report
 		}
 	}

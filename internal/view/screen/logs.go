@@ -77,6 +77,8 @@ func newCallEntry(call wire.Call) LogEntry {
 		entry.Outcome = "rejected"
 	case call.Stage == wire.CallAwaitingApproval:
 		entry.Outcome = "awaiting approval"
+	case call.Stage == wire.CallUnsent:
+		entry.Outcome = "unsent"
 	case call.Stage != wire.CallReturned:
 		entry.Outcome = "open"
 	case expect.HasFailed(call):

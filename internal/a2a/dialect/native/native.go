@@ -55,6 +55,9 @@ func (Dialect) ReadReport(report *dialect.Report) {
 	if report.IsResult {
 		report.Error = report.Data.Text("status") == "error"
 		SetResult(report, report.Data.Get("response"))
+		if report.Metadata.Get("unsent").Type == gjson.True {
+			report.Stage = wire.CallUnsent
+		}
 	} else {
 		report.Args = report.Data.Get("args")
 		report.ReadOnly = report.Metadata.Get("readOnly").Type == gjson.True
