@@ -4,13 +4,13 @@
 import itertools
 
 import pytest
-from frameworks import Adk, LangGraph
+from frameworks import FRAMEWORKS
 from host import Host
 
 from delegation_agent.storage.database import Database
 
 
-@pytest.fixture(params=[Adk, LangGraph])
+@pytest.fixture(params=FRAMEWORKS)
 def framework(request):
     return request.param
 

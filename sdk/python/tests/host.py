@@ -46,9 +46,12 @@ class Host:
     `create_app` is called with the options at each start.
     """
 
-    def __init__(self, create_app, data, **options):
+    def __init__(self, create_app, data, *, mcp_wait=PATIENCE, **options):
         self.create_app = create_app
-        self.options = {"settings": Settings(data=Path(data), resume_delay_seconds=0), **options}
+        self.options = {
+            "settings": Settings(data=Path(data), resume_delay_seconds=0, mcp_wait_seconds=mcp_wait),
+            **options,
+        }
         self.task = None
         self.has_crashed = False
         self._needs_restart = threading.Event()
@@ -69,6 +72,11 @@ class Host:
         await self.stop()
         self._needs_restart.clear()
         await self.start()
+
+    async def roll_out(self, create_app):
+        """Restarts the agent with other code."""
+        self.create_app = create_app
+        await self.restart()
 
     async def drain(self):
         await asyncio.wait_for(self.app.state.supervisor.drain(), PATIENCE)
@@ -117,6 +125,16 @@ class Host:
         """Replies to an approval of either framework as the operator does."""
         await self.deliver(self.decision(approves, reason))
         await self.settle()
+
+    async def answer(self, value):
+        """Gives a value to a question of the agent's own code, in either framework."""
+        if self.task.artifacts:
+            await self.reply(Part(data={"struct_value": {"resume": {self.form["id"]: value}}}))
+            return
+
+        [call] = [part_data(part) for part in self.task.status.message.parts if part.HasField("data")]
+        response = {"id": call["id"], "name": call["name"], "response": {"result": value}}
+        await self.reply(Part(data={"struct_value": response}, metadata={"adk_type": "function_response"}))
 
     def decision(self, approves, reason=None):
         calls = [part_data(part) for part in self.task.status.message.parts if part.HasField("data")]
@@ -176,9 +194,21 @@ class Host:
     def results(self):
         return [data for data, _ in self.reports("tool_result", "function_response")]
 
+    @property
+    def in_doubt(self):
+        """The names of the calls that the operator would count as in doubt."""
+        open_calls = []
+        for data, _ in self.reports("tool_call", "function_call", "tool_result", "function_response"):
+            key = (data.get("id"), data["name"])
+            if "response" not in data:
+                open_calls.append(key)
+            elif key in open_calls:
+                open_calls.remove(key)
+        return [name for _, name in open_calls if not name.startswith("adk_request_")]
+
     def assert_completed(self):
         assert self.state == "COMPLETED", self.text
 
     def assert_failed(self, cause):
         assert self.state == "FAILED", json.dumps(MessageToDict(self.task.status))
-        assert cause in self.text
+        assert cause in self.text, self.text

@@ -4,22 +4,33 @@
 """The server's rules, with an executor that has no framework."""
 
 import asyncio
+import json
 import sqlite3
+from contextlib import closing
 from functools import partial
 
 import pytest
 from a2a.server.agent_execution import AgentExecutor
 from a2a.server.tasks import TaskUpdater
 from a2a.types import AgentCard, AgentExtension, Message, Part
+from bank import ERROR, payer, unmarked
 from host import Host, message, until
 from starlette.authentication import AuthCredentials, AuthenticationBackend, SimpleUser
 from starlette.responses import PlainTextResponse
 from starlette.routing import Route
 
 from delegation_agent import Settings, ToolCalls, create_app, idempotency_key, idempotent
+from delegation_agent.repeats import request_digest
 from delegation_agent.server import card
 from delegation_agent.storage import messages
 from delegation_agent.storage.database import DatabaseInUseError
+
+AS_FORMAT_5 = """
+DROP TABLE failed_calls; DROP TABLE inner_work; DROP INDEX unpruned_conversations;
+ALTER TABLE store DROP COLUMN opened_as; ALTER TABLE conversations DROP COLUMN pruned;
+UPDATE tasks SET progress = json_remove(progress, '$.asked_in', '$.failure');
+PRAGMA user_version = 1;
+"""
 
 
 @idempotent
@@ -135,7 +146,7 @@ async def test_a_second_process_cant_use_the_same_files(serve, tmp_path):
 
 
 async def test_the_files_of_a_later_release_are_refused(serve, tmp_path):
-    sqlite3.connect(tmp_path / "tasks.db", autocommit=True).execute("PRAGMA user_version = 2").connection.close()
+    sqlite3.connect(tmp_path / "tasks.db", autocommit=True).execute("PRAGMA user_version = 99").connection.close()
 
     with pytest.raises(RuntimeError, match="later release"):
         await serve(serving(Clerk()), tmp_path)
@@ -197,6 +208,49 @@ async def test_an_executor_without_a_mark_doesnt_run_again(serve):
 
     host.assert_failed("The agent restarted during the executor Payer")
     assert len(runs) == 1
+
+
+@pytest.mark.parametrize(("reply", "ending", "runs"), [("approve", "COMPLETED", 1), ("reject", "FAILED", 0)])
+async def test_after_a_restart_a_rejection_lets_an_executor_make_no_call(serve, reply, ending, runs):
+    pay, keys = payer()
+    host = await serve(serving(Clerk(pay)))
+    await host.send("Ask")
+
+    await host.restart()
+    await host.reply(reply)
+
+    assert (host.state, len(keys)) == (ending, runs)
+
+
+@pytest.mark.parametrize(("mark", "ending", "runs"), [(unmarked, "FAILED", 1), (idempotent, "COMPLETED", 2)])
+async def test_an_executor_repeats_a_failed_call_only_with_a_mark_and_its_key(serve, mark, ending, runs):
+    pay, keys = payer(ERROR, mark=mark)
+    host = await serve(serving(Clerk(pay, pay)))
+
+    await host.send()
+
+    assert (host.state, len(keys), len(set(keys))) == (ending, runs, 1)
+
+
+@pytest.mark.parametrize(
+    ("text", "was_begun", "ending"),
+    [("Pay", True, "FAILED"), ("Pay", False, "COMPLETED"), ("Ask", True, "INPUT_REQUIRED")],
+)
+async def test_format_5_opens_and_fails_only_what_an_example_has_left_running(serve, tmp_path, text, was_begun, ending):
+    pay, _ = payer(lambda: host.crash_once(), mark=idempotent)
+    host = await serve(serving(Clerk(pay)), tmp_path)
+    await host.deliver(message(text))
+    await (host.settle() if text == "Ask" else until(lambda: host.has_crashed))
+    await host.stop()
+    with closing(sqlite3.connect(tmp_path / "tasks.db", autocommit=True)) as tasks:
+        tasks.executescript(AS_FORMAT_5)
+        tasks.execute("UPDATE tasks SET progress = json_set(progress, '$.inherited', json(?))", [json.dumps(was_begun)])
+
+    await host.restart()
+    await host.settle()
+
+    assert host.state == ending
+    assert ("unrecorded work" in host.in_doubt) == (ending == "FAILED")
 
 
 async def test_a_resumed_task_keeps_its_caller_and_its_requests_metadata(serve):
@@ -268,6 +322,13 @@ def test_the_digests_of_a_message_stay_the_same():
 
     assert messages.content_digest(sent) == "7c058eefc9b611832b1d76fa3884b6f3bb1cfa32e807509f4abda33cda750f33"
     assert messages.address_digest(sent) == "f61cd5257ac683d333d6ca8f6ed926494efc520258c7dc912fc4740787ab9593"
+
+
+def test_the_digest_of_a_failed_call_stays_the_same():
+    assert (
+        request_digest("pay", {"order": "17", "amount": 40.0})
+        == "5daf9669b7b71581a3aba9fe7ea8416cfb352703934eef66c875bcd60f3c7fbc"
+    )
 
 
 async def test_the_key_of_a_call_stays_the_same(tmp_path, monkeypatch):

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from frameworks import Adk, LangGraph, Model
 from google.genai.types import Part
-from host import message, until
+from host import PATIENCE, message, until
 
 import delegation_agent
 from delegation_agent import adk, langgraph
@@ -82,6 +82,28 @@ async def test_after_a_failed_save_nothing_starts_until_the_save_works(serve, fr
 
     assert during == (429, "WORKING", before)
     assert (host.state, len(payments), len(host.results)) == ("COMPLETED", 2, 2)
+
+
+async def test_an_idle_agent_refuses_the_messages_after_a_failed_save_but_no_copy(serve, framework, monkeypatch):
+    def send(sent):
+        return asyncio.create_task(host.post("SendMessage", {"message": sent}))
+
+    monkeypatch.setattr(database, "RETRY_SECONDS", 0.01)
+    accepted, pending = message(), message()
+    host = await serve(framework.agent(Model()))
+    await host.deliver(accepted)
+    await host.settle()
+
+    with full_volume():
+        waiting = [send(pending)]
+        await until(lambda: not host.app.state.supervisor._database.gate.is_open)
+        waiting.append(send(pending))
+        refused, copy = await asyncio.wait_for(asyncio.gather(send(message()), send(accepted)), PATIENCE)
+    responses = [response.json()["result"]["task"]["id"] for response in await asyncio.gather(*waiting)]
+
+    assert (refused.status_code, copy.json()["result"]["task"]["id"]) == (429, host.task.id)
+    assert responses[0] == responses[1]
+    assert (await host.rpc("ListTasks", {}))["result"]["totalSize"] == 2
 
 
 def load_example(name, monkeypatch):
@@ -169,13 +191,17 @@ async def test_a_conversation_is_pruned_30_days_after_all_of_its_tasks_have_ende
     pruned = await finish("ancient", 31)
 
     await host.restart()
-    await until(lambda: "ancient" not in stored_texts(tmp_path))
+    await until(lambda: query(tmp_path / "tasks.db", "SELECT id FROM conversations WHERE pruned") == [("ancient",)])
+    assert stored_texts(tmp_path).count("ancient") == 1
 
     tasks = (await host.rpc("ListTasks", {}))["result"]["tasks"]
     assert {task["id"] for task in tasks} == set(kept)
 
     revision = message(contextId="ancient", referenceTaskIds=[pruned])
     assert "no longer has the task" in (await host.rpc("SendMessage", {"message": revision}))["error"]["message"]
+
+    follow_up = message(contextId="ancient")
+    assert "Use another contextId" in (await host.rpc("SendMessage", {"message": follow_up}))["error"]["message"]
 
 
 async def test_pruning_deletes_the_files_that_adks_tools_have_saved(serve, tmp_path):

@@ -9,7 +9,7 @@ Those here are for an executor of the A2A SDK. `delegation_agent.client` submits
 
 lazy from .executor import ToolCalls, create_app, serve
 lazy from .marks import idempotent, read_only
+lazy from .repeats import idempotency_key
 lazy from .server.settings import Settings
-lazy from .steps import idempotency_key
 
 __all__ = ["Settings", "ToolCalls", "create_app", "idempotency_key", "idempotent", "read_only", "serve"]

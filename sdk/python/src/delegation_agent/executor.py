@@ -11,18 +11,22 @@ from typing import Any, Unpack
 
 from a2a.server.agent_execution import AgentExecutor, RequestContext
 from a2a.server.events import Event, EventQueue
-from a2a.types import AgentCard, Part
+from a2a.types import AgentCard
 from starlette.applications import Starlette
 
-from .errors import interruption
+from .errors import UNCHECKED_REJECTION
 from .marks import mark_of
+from .outcomes import shows_failure
+from .repeats import admit_call, note_result
+from .replies import is_rejection
 from .reports import Report, call_part, json_text, result_part, tool_reports
 from .run import Run, current_run
+from .running import pause, recorded, running
 from .server import app
 from .server.adapter import Adapter
 from .server.card import default_card
 from .server.settings import Settings
-from .steps import Step, pause, recorded, running
+from .steps import Step
 from .storage.database import Database
 from .storage.gate import wait
 
@@ -61,6 +65,7 @@ class ToolCalls:
         """Returns the tool's result, which must be JSON. In a resumed task, a finished call returns its stored result.
 
         The task fails if the call's answer is lost, or if a restart has interrupted it and the tool has no mark.
+        Without a mark, it also fails if the same call has already failed.
         """
         self._count += 1
         call = {"id": f"{self._run.message.message_id}#{self._count}", "name": tool.__name__}
@@ -69,27 +74,20 @@ class ToolCalls:
 
         step = Step.call(call["id"], tool.__name__, mark_of(tool))
         arguments = inspect.signature(tool).bind(*args, **kwargs).arguments
-        part = call_part({**call, "args": arguments}, read_only=step.mark.read_only)
-        await self._refuse_repeat(step, call, part)
+        if self._stored("tool_call", call) and not step.mark.repeatable:
+            self._run.fail_as_interrupted([step.title])
 
         await pause(self._run)
+        admit_call(self._run, step, tool.__name__, arguments)
         with running(self._run, step):
-            await wait(self._run.report([part]))
+            await wait(self._run.report([call_part({**call, "args": arguments}, read_only=step.mark.read_only)]))
             result = await tool(*args, **kwargs)
 
             # As a text, the result survives unchanged. A data part would turn each integer into a float.
-            await wait(self._run.report([result_part({**call, "response": json_text(result)})]))
+            response = json_text(result)
+            note_result(self._run, step, shows_failure=shows_failure(result))
+            await wait(self._run.report([result_part({**call, "response": response})]))
         return result
-
-    async def _refuse_repeat(self, step: Step, call: Report, part: Part) -> None:
-        is_open = self._stored("tool_call", call) is not None
-        if step.mark.repeatable or not (is_open or self._run.is_inherited):
-            return
-
-        # Without a call in its history, the task would look as if it had done no work.
-        if not is_open:
-            await wait(self._run.report([part]))
-        self._run.fail(interruption([step.title]))
 
     def _stored(self, kind: str, call: Report) -> Report | None:
         report = self._reports.get((kind, call["id"]))
@@ -107,13 +105,17 @@ class _ExecutorAdapter(Adapter):
         return default_card(self._name, type(self._executor).__doc__ or self._name)
 
     async def execute(self, run: Run) -> None:
+        # Nothing shows whether an executor still asks its question.
+        if run.is_reply and run.follows_restart and is_rejection(run.message):
+            run.forbids_work = UNCHECKED_REJECTION
+
         mark = mark_of(self._executor)
         if mark.repeatable:
             await self._executor.execute(run.context, run)
             return
 
         step = Step(run.message.message_id, f"the executor {self._name}", mark)
-        async with recorded(run, step, inherited=run.is_inherited):
+        async with recorded(run, step):
             await self._executor.execute(run.context, run)
 
     async def cancel(self, context: RequestContext) -> None:

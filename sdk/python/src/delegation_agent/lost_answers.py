@@ -4,14 +4,15 @@
 """Tells an error that leaves a call in doubt from one that the tool's service has answered with."""
 
 from collections.abc import Iterator
-from http import HTTPStatus
 
 # These classes, and their subclasses, mean a timeout or a broken connection. They go by name, so that none of their
 # libraries has to be installed. A failed connection counts too, because it may not have been the tool's first request.
+# The list is frozen. After any other error, the same call still doesn't run again.
 _LOST_ANSWERS = {
     "CancelledError",  # a timeout around the tool
     "ConnectionError",  # Python, requests
     "TimeoutError",  # Python, urllib3
+    "TimeoutExpired",  # subprocess
     "IncompleteRead",  # http.client, urllib3
     "IncompleteReadError",  # asyncio
     "TransportError",  # httpx, httpx2
@@ -23,21 +24,29 @@ _LOST_ANSWERS = {
     "DeadlineExceeded",  # google-api-core
 }
 
-# A gateway returns these if it has lost the answer.
-_GATEWAY_STATUSES = (HTTPStatus.BAD_GATEWAY, HTTPStatus.GATEWAY_TIMEOUT)
+_SERVER_ERRORS = range(500, 600)  # none of these proves that nothing was done
 
 
 def is_lost_answer(error: BaseException) -> bool:
-    return any(_has_lost_class(cause) or _status(cause) in _GATEWAY_STATUSES for cause in _causes(error, set()))
+    return any(map(_is_lost, _causes(error, set())))
 
 
-def _has_lost_class(error: BaseException) -> bool:
-    return any(base.__name__ in _LOST_ANSWERS for base in type(error).__mro__)
+def _is_lost(error: BaseException) -> bool:
+    classes = {base.__name__ for base in type(error).__mro__}
+    if "RpcError" in classes and callable(code := getattr(error, "code", None)):
+        return getattr(code(), "name", None) == "DEADLINE_EXCEEDED"
+
+    return not classes.isdisjoint(_LOST_ANSWERS) or _status(error) in _SERVER_ERRORS
 
 
-def _status(error: BaseException) -> object:
-    """httpx and requests keep the status in a response, and aiohttp and urllib in the error."""
-    return getattr(getattr(error, "response", None), "status_code", None) or getattr(error, "status", None)
+def _status(error: BaseException) -> int | None:
+    """httpx, requests and botocore keep the HTTP status in a response, and other clients in the error."""
+    match getattr(error, "response", None):
+        case object(status_code=int(status)) | {"ResponseMetadata": {"HTTPStatusCode": int(status)}}:
+            return status
+
+    statuses = (getattr(error, name, None) for name in ("status", "status_code", "http_status", "code"))
+    return next((status for status in statuses if isinstance(status, int)), None)
 
 
 def _causes(error: BaseException | None, seen: set[int]) -> Iterator[BaseException]:

@@ -4,6 +4,7 @@
 """The parts and keys by which a task tells a client what it has done. docs/extension.md defines them."""
 
 import json
+import uuid
 from typing import Any
 
 from a2a.types import Message, Part, Role, Task
@@ -12,6 +13,7 @@ from google.protobuf.struct_pb2 import Value
 from pydantic_core import to_json
 
 READ_ONLY_KEY = "readOnly"  # in the metadata of a call's part
+UNSENT_KEY = "unsent"  # in the metadata of a result's part
 TOKEN_USAGE_KEY = "https://a2a.delegation.dev/token-usage"  # in a task's metadata
 
 _MAX_EXACT_INTEGER = 2**53  # protobuf stores every number as a float
@@ -32,14 +34,33 @@ def result_part(report: Report) -> Part:
     return Part(data=_value(report), metadata={"type": "tool_result"})
 
 
+def unsent_part(call_id: str, name: str, cause: str) -> Part:
+    """Returns the part that withdraws a call which provably hasn't run. A client that doesn't know it sees an error."""
+    part = result_part({"id": call_id, "name": name, "response": {"error": cause}})
+    part.metadata[UNSENT_KEY] = True
+    return part
+
+
+def doubt_part(name: str) -> Part:
+    """Returns a call that never gets a result. It stands for work that may be done, and that no call shows."""
+    return call_part({"id": "", "name": name}, read_only=False)
+
+
+def agent_message(task: Task, parts: list[Part]) -> Message:
+    message_id = str(uuid.uuid4())
+    return Message(
+        message_id=message_id, task_id=task.id, context_id=task.context_id, role=Role.ROLE_AGENT, parts=parts
+    )
+
+
 def data_part(data: object) -> Part:
     return Part(data=_value(data))
 
 
 def tool_reports(task: Task) -> list[tuple[str, Report]]:
-    """Returns the kind, "tool_call" or "tool_result", and the content of each such part in a task."""
+    """Returns the kind, "tool_call", "tool_result" or "unsent", and the content of each such part in a task."""
     parts = [part for message in task_messages(task) if message.role == Role.ROLE_AGENT for part in message.parts]
-    return [(str(part.metadata["type"]), part_data(part)) for part in parts if _is_report(part)]
+    return [(_kind(part), part_data(part)) for part in parts if _is_report(part)]
 
 
 def task_messages(task: Task) -> list[Message]:
@@ -54,12 +75,16 @@ def json_text(value: object) -> str:
 
 def part_data(part: Part) -> Any:
     """Returns the value of a data part, in which 17 would otherwise be 17.0."""
-
-    def parse_number(text: str) -> int | float:
-        number = float(text)
-        return int(number) if number.is_integer() else number
-
     return json.loads(json.dumps(MessageToDict(part.data)), parse_float=parse_number)
+
+
+def parse_number(text: str) -> int | float:
+    number = float(text)
+    return int(number) if number.is_integer() else number
+
+
+def _kind(report: Part) -> str:
+    return UNSENT_KEY if UNSENT_KEY in report.metadata else str(report.metadata["type"])
 
 
 def _is_report(part: Part) -> bool:

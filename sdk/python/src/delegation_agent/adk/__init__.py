@@ -14,8 +14,10 @@ from starlette.applications import Starlette
 
 from ..server import app as server
 from ..server.adapter import Adapter
+from ..server.self_test import require_hooks
 from ..server.settings import Settings
 from ..storage.database import Database
+from . import probe
 from .adapter import AppAdapter
 from .storage import open_sessions
 from .toolset import TrustedMcpToolset
@@ -43,6 +45,8 @@ def create_app(
 
     @asynccontextmanager
     async def open_adapter(settings: Settings, database: Database) -> AsyncIterator[Adapter]:
+        await require_hooks(probe.probe, probe.TITLES)
+
         async with open_sessions(settings.data / "sessions.db", database) as sessions:
             adapter = AppAdapter(app, sessions, settings.data / "files", max_llm_calls)
             try:

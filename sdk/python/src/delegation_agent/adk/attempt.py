@@ -24,6 +24,8 @@ class Attempt:
     hidden: dict[str, str] = field(default_factory=dict)
     # The marks of the tools that each agent has offered its model, by the names of the agent and the tool.
     marks: dict[tuple[str, str], Mark] = field(default_factory=dict)
+    # The names of the agents whose callbacks can replace an agent's answer, by that agent's name.
+    replacers: dict[str, set[str]] = field(default_factory=dict)
 
     def is_nested(self, session_id: str) -> bool:
         """Returns True inside an AgentTool, whose session is discarded."""

@@ -10,7 +10,11 @@ from a2a.server.events import Event as TaskEvent
 from a2a.types import Part, TaskState, TaskStatusUpdateEvent
 from google.adk import Event
 from google.adk.a2a.converters.event_converter import convert_event_to_a2a_events
-from google.adk.a2a.converters.part_converter import A2APartToGenAIPartConverter, convert_a2a_part_to_genai_part
+from google.adk.a2a.converters.part_converter import (
+    A2APartToGenAIPartConverter,
+    convert_a2a_part_to_genai_part,
+    is_file_uri_placeholder,
+)
 from google.adk.a2a.converters.request_converter import AgentRunRequest, convert_a2a_request_to_agent_run_request
 from google.genai import types
 
@@ -45,7 +49,13 @@ def model_part(part: Part) -> types.Part | None:
     """Hands data to the model as text. ADK 2.17 would wrap it in a file."""
     if part.HasField("data") and "adk_type" not in part.metadata:
         return types.Part(text=as_json(part_data(part)))
-    return convert_a2a_part_to_genai_part(part)
+
+    converted = convert_a2a_part_to_genai_part(part)
+    if converted and is_file_uri_placeholder(converted):
+        current_attempt.get().run.fail(
+            "ADK gives a model no file by its URL. Send the file's content, or the URL as text."
+        )
+    return converted
 
 
 def task_events(event: Event, *context: Any) -> list[TaskEvent]:

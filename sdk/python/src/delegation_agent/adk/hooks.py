@@ -7,31 +7,36 @@ A plugin isn't enough: it sees neither a workflow's functions, nor other callbac
 """
 
 import inspect
-from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
+from contextlib import aclosing, contextmanager
 from functools import partial
+from types import ModuleType
 from typing import Any
 
 from google.adk import Event
 from google.adk.agents import BaseAgent, InvocationContext, LlmAgent
 from google.adk.agents.context import Context
+from google.adk.agents.readonly_context import ReadonlyContext
 from google.adk.flows.llm_flows.tools import _caller
 from google.adk.plugins import BasePlugin
 from google.adk.tools import BaseTool
 from google.adk.tools.base_toolset import BaseToolset
+from google.adk.tools.mcp_tool import McpToolset, mcp_session_manager
 from google.adk.utils._callback_pipeline import _invoke_callback
 from google.adk.workflow import BaseNode
 from google.adk.workflow._errors import NodeInterruptedError
+from mcp.shared.exceptions import SessionNotFoundError
+from wrapt import when_imported
 
-from ..errors import interruption
 from ..marks import Mark, mark_of
+from ..outages import when_reachable
 from ..patches import original, patch
-from ..reports import call_part
-from ..steps import Step, pause, recorded
-from ..storage.gate import wait
+from ..repeats import note_error
+from ..running import enclosing, pause, recorded
+from ..steps import Step, current_step
 from .attempt import Attempt, current_attempt, outer_step_id
-from .declaration import only_directs_work
-from .identity import agent_step, call_step, callback_step, node_step
+from .calls import prepare_repeat, run_tool, withdraw_approved_calls
+from .identity import agent_step, call_step, callback_step, node_step, scope_of_node
 from .toolset import describe_toolset
 
 type Events = AsyncGenerator[Event]
@@ -43,29 +48,30 @@ _AGENT_CALLBACKS: dict[type[BaseAgent], list[str]] = {
 }
 
 
-@patch(_caller, "_execute_single_prepared_call")
+@patch(_caller, "execute_single_prepared_call")
 async def _call_tool(
     execute: Callable[..., Awaitable[Event | None]],
     invocation: InvocationContext,
     call: Any,
     *args: Any,
+    tool_runner: Callable[[], Awaitable[Any]],
     **options: Any,
 ) -> Event | None:
     attempt = current_attempt.get(None)
     if attempt is None:
-        return await execute(invocation, call, *args, **options)
+        return await execute(invocation, call, *args, tool_runner=tool_runner, **options)
 
     step = call_step(attempt, invocation, call.function_call, call.tool)
-    is_nested = attempt.is_nested(invocation.session.id)
     await pause(attempt.run)
 
-    is_inherited = attempt.run.is_inherited and call.tool.name in attempt.unfinished.values()
-    if not is_nested:
+    if not attempt.is_nested(invocation.session.id):
         outer_step_id.set(step.id)
-        await _prepare_repeat(attempt, step, call.tool, is_inherited)
+        await prepare_repeat(attempt, step, call.tool, call.function_call.id)
 
-    async with recorded(attempt.run, step, inherited=is_inherited):
-        result = await execute(invocation, call, *args, **options)
+    guarded = partial(run_tool, attempt, step, call.tool, call.tool_context, tool_runner)
+    async with recorded(attempt.run, step):
+        with _noting_signal(step):
+            result = await execute(invocation, call, *args, tool_runner=guarded, **options)
 
         actions = call.tool_context.actions
         step.has_asked = bool(actions.requested_tool_confirmations or actions.requested_auth_configs)
@@ -76,8 +82,14 @@ async def _call_tool(
 def _run_node(run: Callable[..., Events], node: BaseNode, *, ctx: Context, node_input: Any) -> Events:
     events = run(node, ctx=ctx, node_input=node_input)
     attempt = current_attempt.get(None)
-    step = attempt and node_step(attempt, node, ctx)
-    return _leaving_a_trace(_as_step(attempt, step, events)) if attempt and step else events
+    if attempt is None:
+        return events
+
+    if step := node_step(attempt, node, ctx):
+        return _leaving_a_trace(_as_step(attempt, step, events))
+    if scope := scope_of_node(attempt, node, ctx):
+        return _enclosed(attempt, scope, events)
+    return events
 
 
 @patch(BaseAgent, "run_async")
@@ -90,17 +102,23 @@ def _run_agent(run: Callable[..., Events], agent: BaseAgent, parent_context: Inv
 
 @patch(BaseToolset, "get_tools_with_prefix")
 async def _load_tools(
-    load: Callable[..., Awaitable[list[BaseTool]]], toolset: BaseToolset, *args: Any, **options: Any
+    load: Callable[..., Awaitable[list[BaseTool]]],
+    toolset: BaseToolset,
+    readonly_context: ReadonlyContext | None = None,
 ) -> list[BaseTool]:
-    """ADK 2.17 logs the error of a toolset, and lets the model go on without its tools."""
+    """ADK 2.18 logs the error of a toolset, and lets the model go on without its tools."""
+    listing = partial(load, toolset, readonly_context)
     attempt = current_attempt.get(None)
     if attempt is None:
-        return await load(toolset, *args, **options)
+        return await listing()
 
+    purpose = f"load the tools of {describe_toolset(toolset)}"
     try:
-        tools = await load(toolset, *args, **options)
+        tools = await (when_reachable(attempt.run, purpose, listing) if isinstance(toolset, McpToolset) else listing())
     except Exception:
-        attempt.run.fail_later(f"The agent can't load the tools of {describe_toolset(toolset)} (see the agent's log)")
+        attempt.run.fail_later(f"The agent can't {purpose} (see the agent's log)")
+        if readonly_context:
+            await withdraw_approved_calls(attempt, readonly_context)
         raise
 
     configured = toolset.tool_filter if isinstance(toolset.tool_filter, list) else []
@@ -109,6 +127,25 @@ async def _load_tools(
         source = describe_toolset(toolset)
         attempt.run.fail_later(f"The agent's tool_filter names {min(missing)}, which {source} lacks. Check both.")
     return tools
+
+
+@patch(mcp_session_manager, "_reports_session_terminated")
+def _is_session_gone(reports: Callable[[Exception], bool], error: Exception) -> bool:
+    """ADK 2.18 knows only the words of mcp 1.x. With mcp 2.4, it would keep a forgotten session forever."""
+    return isinstance(error, SessionNotFoundError) or reports(error)
+
+
+@when_imported("google.adk.tools.google_tool")
+def _watch_google_tools(module: ModuleType) -> None:
+    @patch(module.GoogleTool, "_run_async_with_credential")
+    async def run_function(run: Callable[..., Awaitable[Any]], *args: Any, **options: Any) -> Any:
+        """GoogleTool makes a result of each exception, and keeps only its text."""
+        try:
+            return await run(*args, **options)
+        except Exception as error:
+            if call := current_step.get():
+                note_error(current_attempt.get().run, call, error)
+            raise
 
 
 def guard_plugin(plugin: BasePlugin) -> None:
@@ -124,25 +161,10 @@ def guard_plugin(plugin: BasePlugin) -> None:
             setattr(plugin, name, partial(_run_callback, partial(method, plugin), name, title, mark))
 
 
-async def _prepare_repeat(attempt: Attempt, step: Step, tool: BaseTool, is_inherited: bool) -> None:
-    run = attempt.run
-    if not (is_inherited or step.id in run.earlier_steps):
-        return
-
-    # An AgentTool starts from the beginning, so it would also repeat the steps that have ended.
-    inner = [run.earlier_steps.pop(key) for key in list(run.earlier_steps) if key.startswith(f"{step.id}/")]
-    if unsafe := [entry.title for entry in inner if not entry.repeatable]:
-        run.fail(interruption([f"{step.title}, after {unsafe[-1]}"]))
-
-    # This report stands for the interrupted run. It has no id, because the next result must not close it.
-    if step.mark.repeatable and not only_directs_work(tool):
-        await wait(run.report([call_part({"id": "", "name": tool.name}, read_only=step.mark.read_only)]))
-
-
 async def _as_step(attempt: Attempt, step: Step, events: Events) -> Events:
     await pause(attempt.run)
 
-    async with aclosing(events), recorded(attempt.run, step, inherited=attempt.run.is_inherited):
+    async with aclosing(events), recorded(attempt.run, step):
         try:
             async for event in events:
                 step.has_asked = step.has_asked or bool(event.long_running_tool_ids)
@@ -150,6 +172,22 @@ async def _as_step(attempt: Attempt, step: Step, events: Events) -> Events:
         except NodeInterruptedError:  # a child that it has started asks
             step.has_asked = True
             raise
+
+
+async def _enclosed(attempt: Attempt, scope: Step, events: Events) -> Events:
+    async with aclosing(events):
+        with enclosing(attempt.run, scope), _noting_signal(scope):
+            async for event in events:
+                yield event
+
+
+@contextmanager
+def _noting_signal(step: Step) -> Iterator[None]:
+    try:
+        yield
+    except NodeInterruptedError:  # a node that it has started asks
+        step.has_signaled = True
+        raise
 
 
 async def _leaving_a_trace(events: Events) -> Events:
@@ -181,7 +219,7 @@ async def _run_callback(callback: Callable[..., Any], kind: str, title: str, mar
         return await invoke()
 
     step = callback_step(attempt, kind, title, arguments)
-    async with recorded(attempt.run, step, inherited=attempt.run.is_inherited):
+    async with recorded(attempt.run, step):
         return await invoke()
 
 

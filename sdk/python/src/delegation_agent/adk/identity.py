@@ -3,13 +3,13 @@
 
 """Decides which parts of a run are steps, and gives each an id that is the same after a restart."""
 
+from dataclasses import replace
 from typing import Any
 
 from google.adk import Event, Workflow
 from google.adk.agents import BaseAgent, InvocationContext
 from google.adk.agents.context import Context
 from google.adk.tools import BaseTool
-from google.adk.tools.agent_tool import AgentTool
 from google.adk.workflow import BaseNode, JoinNode
 from google.adk.workflow._parallel_worker import _ParallelWorker
 from google.adk.workflow._tool_node import _ToolNode
@@ -25,12 +25,12 @@ _CONTAINER_TYPES = (BaseNode, Workflow, JoinNode, _ParallelWorker)
 
 
 def call_step(attempt: Attempt, invocation: InvocationContext, call: FunctionCall, tool: BaseTool) -> Step:
-    # An earlier adapter's AgentTool has left no record of its inner steps.
-    is_opaque = isinstance(tool, AgentTool) and attempt.run.is_inherited
-    mark = IDEMPOTENT if only_directs_work(tool) and not is_opaque else mark_of(tool)
+    only_directs = only_directs_work(tool)
+    mark = IDEMPOTENT if only_directs else mark_of(tool)
 
     step_id = call_step_id(invocation.session.events, call)
-    return _step(attempt, invocation.session.id, step_id, call_title(tool.name), mark, is_call=True)
+    step = _step(attempt, invocation.session.id, step_id, call_title(tool.name), mark, is_call=True)
+    return replace(step, only_directs=only_directs)
 
 
 def node_step(attempt: Attempt, node: BaseNode, context: Context) -> Step | None:
@@ -42,7 +42,22 @@ def node_step(attempt: Attempt, node: BaseNode, context: Context) -> Step | None
     step_id = f"{context.invocation_id}/{context.node_path}"
     if isinstance(node, _ToolNode):
         return _step(attempt, context.session.id, step_id, call_title(node.tool.name), mark_of(node.tool), is_call=True)
-    return _step(attempt, context.session.id, step_id, f"the node {node.name}", mark_of(node))
+
+    step = _step(attempt, context.session.id, step_id, f"the node {node.name}", mark_of(node))
+    return replace(step, has_retries=node.retry_config is not None)
+
+
+def scope_of_node(attempt: Attempt, node: BaseNode, context: Context) -> Step | None:
+    """Returns what stands for a node that is no step, if a retry or a model could start it again after a failure."""
+    step_id = f"{context.invocation_id}/{context.node_path}"
+
+    # Such an agent runs after the call that has started it.
+    if getattr(node, "mode", None) == "task":
+        step = _step(attempt, context.session.id, step_id, call_title(node.name), IDEMPOTENT, is_call=True)
+        return replace(step, only_directs=True)
+
+    step = _step(attempt, context.session.id, step_id, f"the node {node.name}", IDEMPOTENT)
+    return replace(step, has_retries=True) if node.retry_config else None
 
 
 def agent_step(attempt: Attempt, agent: BaseAgent, parent: InvocationContext) -> Step | None:
@@ -66,7 +81,7 @@ def callback_step(attempt: Attempt, kind: str, title: str, arguments: dict[str, 
     agent = getattr(context, "agent_name", None)
 
     step_id = f"{kind}/{title}/{agent}/{_place_of_callback(kind, context, arguments.get('event'))}"
-    return _step(attempt, context.session.id, step_id, title, UNMARKED)
+    return replace(_step(attempt, context.session.id, step_id, title, UNMARKED), is_tool_callback="tool" in kind)
 
 
 def _place_of_callback(kind: str, context: Any, event: Event | None) -> str:

@@ -3,6 +3,7 @@
 
 """Reads from an ADK session how far a run has come."""
 
+import re
 from collections.abc import Sequence
 
 from google.adk import Event
@@ -11,11 +12,16 @@ from google.genai.types import FunctionCall, FunctionResponse, ModelContent, Par
 
 CONFIRMATION = "adk_request_confirmation"  # the function with which ADK asks for an approval
 SIGN_IN = "adk_request_credential"  # the function with which ADK asks for a sign-in
+INPUT = "adk_request_input"  # the function with which a workflow asks
+REMOTE_TASK = "a2a:task_id"  # in the metadata of each event that a RemoteA2aAgent relays
+
+# With these words, require_confirmation asks for the approval of a tool or a node.
+_GATE = re.compile(r"Please approve or reject the tool call (.+?)\(\)")
 
 
 def call_step_id(events: Sequence[Event], call: FunctionCall) -> str:
     """Returns the id of a model's call as a step. The model's isn't enough: a provider may use it in each turn."""
-    turns = (event for event in reversed(events) if any(made.id == call.id for made in event.get_function_calls()))
+    turns = (event for event in reversed(events) if (call.id, call.name) in _call_keys(event))
     return f"{next((event.id for event in turns), '')}:{call.id}:{call.name}"
 
 
@@ -85,6 +91,23 @@ def open_questions(events: Sequence[Event]) -> list[Event]:
     return questions
 
 
+def is_message(event: Event) -> bool:
+    """Returns True if an agent gives a text or a file, and doesn't go on to call a tool."""
+    if event.author == "user" or not event.content or event.get_function_calls():
+        return False
+
+    parts = [part for part in event.content.parts or [] if not part.thought]
+    return any(part.text or part.inline_data or part.file_data for part in parts)
+
+
+def gated_name(question: FunctionCall) -> str | None:
+    """Returns the name of the tool or node for which require_confirmation asks, or None for any other question."""
+    match question.args:
+        case {"toolConfirmation": {"hint": str(words)}} | {"message": str(words)} if gate := _GATE.match(words):
+            return gate[1]
+    return None
+
+
 def held_call_id(question: FunctionCall) -> str | None:
     """Returns the id of the call that waits for an approval or a sign-in. Until then, a placeholder is its result."""
     args = question.args or {}
@@ -93,6 +116,10 @@ def held_call_id(question: FunctionCall) -> str | None:
     if question.name == CONFIRMATION:
         return str(args["originalFunctionCall"]["id"])
     return None
+
+
+def _call_keys(event: Event) -> list[tuple[str | None, str | None]]:
+    return [(call.id, call.name) for call in event.get_function_calls()]
 
 
 def _released_call_id(question: FunctionCall | None, reply: FunctionResponse) -> str | None:

@@ -15,8 +15,10 @@ from starlette.applications import Starlette
 from ..marks import mark_from_hints
 from ..server import app as server
 from ..server.adapter import Adapter
+from ..server.self_test import require_hooks
 from ..server.settings import Settings
 from ..storage.database import Database
+from . import probe
 from .adapter import GraphAdapter
 from .nodes import Graph
 from .storage import open_checkpoints
@@ -41,6 +43,8 @@ def create_app(
 
     @asynccontextmanager
     async def open_adapter(settings: Settings, database: Database) -> AsyncIterator[Adapter]:
+        await require_hooks(probe.probe, probe.TITLES)
+
         built = _check(await graph) if inspect.isawaitable(graph) else graph
         async with open_checkpoints(settings.data / "checkpoints.db", database) as checkpoints:
             yield GraphAdapter(built, checkpoints, description)

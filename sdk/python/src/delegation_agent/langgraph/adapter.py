@@ -3,6 +3,7 @@
 
 """Runs a graph for a task's message, until it asks a question or ends."""
 
+import logging
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Any, cast
@@ -10,27 +11,36 @@ from typing import Any, cast
 from a2a.types import AgentCard, Part
 from langchain_core.runnables import RunnableConfig
 from langgraph.errors import GraphRecursionError, is_invalid_resume
-from langgraph.types import Command, StateSnapshot
+from langgraph.types import Command, Interrupt, StateSnapshot
 
-from ..errors import TaskError, interruption
+from ..errors import UNCHECKED_REJECTION, TaskError, describe_error
+from ..repeats import refuse_retry
+from ..replies import is_rejection
 from ..run import Run
 from ..server.adapter import Adapter
 from ..server.card import default_card
 from .calls import CallLog
-from .checkpoints import Write, finished_nodes, latest_checkpoint_id, messages_in, runs_again
+from .checkpoints import Write, finished_nodes, has_checkpoint, interrupts_in, messages_in, runs_again
 from .declaration import reports_all_work
 from .ending import answer, close_unfinished_task
 from .grounds import last_words
 from .hooks import current_log
 from .nodes import Graph
 from .parts import ATTACHMENTS, human_message
-from .questions import ask, follows_question, resume_command
+from .questions import ask, calls_to_approve, follows_question, last_asked, open_question, resume_command, subject
 from .storage import TAG, CheckpointStore
 from .tokens import TokenCounter, current_counter
 
 # This stops a model that loops after 50 calls, of which each takes up to three steps.
 RECURSION_LIMIT = 150
 _UNLIMITED = 9999  # what create_agent sets
+
+logger = logging.getLogger(__name__)
+
+
+@describe_error.register
+def _describe_limit(_error: GraphRecursionError) -> str:
+    return "The graph stopped at its recursion limit. Look for a loop, or raise recursion_limit."
 
 
 class GraphAdapter(Adapter):
@@ -76,11 +86,8 @@ class _Execution:
         }
 
     async def handle_message(self) -> None:
-        checkpoint_id = await latest_checkpoint_id(self.checkpoints, self.config)
-        if self.run.is_inherited:
-            self.log.inherited_checkpoint_id = checkpoint_id
-
-        state = await (self._continue() if checkpoint_id else self._begin())
+        has_begun = await has_checkpoint(self.checkpoints, self.config)
+        state = await (self._continue() if has_begun else self._begin())
         writes = await self._writes()
 
         if state.interrupts:
@@ -105,9 +112,19 @@ class _Execution:
         writes = await self._writes()
         await self._report_stored_results(writes)
 
-        # A sub-agent may have used the reply before the crash. Only a run without it shows which question is open.
-        if self.run.is_resumed or not follows_question(self.run.task):
+        has_crashed = self.run.is_resumed or not follows_question(self.run.task)
+        if has_crashed:
             self._recover_from_crash(writes)
+        if self.run.follows_restart:
+            self.log.changes.expect_nodes(writes)
+
+        question = self._unanswered_question(writes)
+        if question and self.run.follows_restart:
+            state, is_same = await self._ask_again(question, writes)
+            if not is_same:  # the user has to answer the new words
+                return state
+        elif has_crashed:
+            # A sub-agent may have used the reply before the crash. Only a run without it shows which question is open.
             state = await self._run(None)
 
         command = resume_command(self.run.task, self.run.message, state.interrupts)
@@ -120,6 +137,34 @@ class _Execution:
             if not is_invalid_resume(error):
                 raise
             return await self._run(None)  # the reply doesn't fit the interrupt's schema, so the graph asks again
+
+    def _unanswered_question(self, writes: list[Write]) -> Interrupt | None:
+        """Returns the interrupt of the task's latest question, unless a node has used the reply."""
+        interrupt_id = last_asked(self.run.task)
+        asking = {write.node_id: item for write in writes for item in interrupts_in(write) if item.id == interrupt_id}
+        return next(iter(asking.values()), None) if finished_nodes(writes).isdisjoint(asking) else None
+
+    async def _ask_again(self, question: Interrupt, writes: list[Write]) -> tuple[StateSnapshot, bool]:
+        """Has the graph show that its code still asks the question, and returns whether the words are the same.
+
+        Only what was open at the question runs meanwhile. That holds back each call that waits for an approval, but not
+        the rest of a node that no longer asks.
+        """
+        changes = self.log.changes
+        is_approval = bool(calls_to_approve(question))
+        if not is_approval and is_rejection(self.run.message):
+            self.run.forbids_work = UNCHECKED_REJECTION
+
+        changes.askers = {write.node_id for write in writes if interrupts_in(write)}
+        state = await self._run(None)
+        changes.askers = None
+        self.run.forbids_work = ""
+
+        asked = open_question(self.run.task, state.interrupts)
+        is_same = asked is not None and subject(asked) == subject(question)
+        if asked is None or (is_approval and not is_same):
+            changes.refuse_reply()
+        return state, is_same
 
     async def _report_stored_results(self, writes: list[Write]) -> None:
         """A crash may have lost their reports, and the adapters of formats 1 and 2 sent them only at a task's end."""
@@ -135,7 +180,7 @@ class _Execution:
 
         nodes = [step for path, step in self.run.earlier_steps.items() if runs_again(path, finished)]
         if unsafe := [step.title for step in nodes if not step.repeatable]:
-            self.run.fail(interruption(unsafe))
+            self.run.fail_as_interrupted(unsafe)
 
     async def _run(self, graph_input: dict[str, Any] | Command[Any] | None) -> StateSnapshot:
         """Runs the graph until it stops. With None, it continues from its checkpoint, and repeats any open question."""
@@ -151,9 +196,11 @@ class _Execution:
                 async for _namespace, node in events:
                     self.run.check()
                     self.log.report_node_output(node["id"], messages_in(node.get("result", {}).get("messages")))
-        except GraphRecursionError as error:
-            cause = "The graph stopped at its recursion limit. Look for a loop, or raise recursion_limit."
-            raise TaskError(cause) from error
+        except Exception as error:
+            if step := self.log.refused_retries.get(id(error)):
+                logger.exception("Task %s failed", self.run.task.id)
+                refuse_retry(self.run, step)
+            raise
 
         await self.log.end_run()
         return await self.graph.aget_state(self.config)

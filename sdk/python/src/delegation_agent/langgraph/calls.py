@@ -14,16 +14,19 @@ from typing import Any, TypedDict, TypeGuard, cast
 from a2a.types import Part, TaskArtifactUpdateEvent
 from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
 from langchain_core.tools import BaseTool
-from langgraph.errors import GraphInterrupt, ParentCommand, is_invalid_resume
+from langgraph.errors import GraphBubbleUp, GraphInterrupt, ParentCommand, is_invalid_resume
 from langgraph.types import Command
 
-from ..errors import interruption
 from ..marks import mark_of
-from ..mcp_calls import require_server
-from ..reports import Report, call_part, json_text, result_part, tool_reports
+from ..outages import UNREACHABLE
+from ..outcomes import shows_failure
+from ..repeats import admit_call, note_result, request_digest
+from ..reports import UNSENT_KEY, Report, call_part, json_text, result_part, tool_reports, unsent_part
 from ..run import Run
-from ..steps import Step, call_title, running
+from ..running import running
+from ..steps import Step, call_title
 from ..storage.gate import wait
+from .changes import Changes
 from .checkpoints import messages_in, runs_again
 from .nodes import Place
 from .parts import file_artifacts
@@ -49,8 +52,8 @@ class CallLog:
 
     def __init__(self, run: Run) -> None:
         self.run = run
-        # An adapter that recorded no steps may have begun the nodes of this checkpoint, and of earlier ones.
-        self.inherited_checkpoint_id: str | None = None
+        self.changes = Changes(run)
+        self.refused_retries: dict[int, Step] = {}  # the nodes that weren't retried, by the id of their exception
 
         self._unfinished: list[Future[Any]] = []  # running calls, and reports that aren't stored yet
         self._counts: Counter[str] = Counter()
@@ -63,6 +66,7 @@ class CallLog:
 
         self._crashed: set[str] = set()  # open calls whose next run is a repetition
         self._raised: set[str] = set()  # open calls that have raised an exception
+        self._errors: dict[tuple[str, str], Exception] = {}  # of unmarked calls, by the model's call and its request
         self._finished_earlier: dict[str, Report] = {}
 
     def recover_from_crash(self, finished_nodes: set[str]) -> None:
@@ -73,7 +77,7 @@ class CallLog:
         forgotten = [c for c in self._calls.values() if "|" in c["path"] and runs_again(c["path"], finished_nodes)]
 
         if unsafe := [call_title(call["name"]) for call in interrupted + forgotten if not call["safe_to_repeat"]]:
-            self.run.fail(interruption(unsafe))
+            self.run.fail_as_interrupted(unsafe)
 
         self._crashed = {call["id"] for call in interrupted}
 
@@ -98,11 +102,6 @@ class CallLog:
             if not future.done():
                 await wait(future)
             future.result()
-
-    def is_inherited(self, place: Place) -> bool:
-        """Returns True if an adapter that recorded no steps may have begun the node at a place."""
-        inherited = self.inherited_checkpoint_id
-        return inherited is not None and (place.checkpoint_id <= inherited or not place.has_checkpointer)
 
     def identify(self, tool: BaseTool, tool_call_id: str | None, place: Place) -> Call:
         """Returns the call that a node makes. The model's id isn't enough: it may be absent or repeated."""
@@ -129,55 +128,61 @@ class CallLog:
         return None
 
     @contextmanager
-    def running(self, call: Call, tool: BaseTool, place: Place) -> Iterator[Step]:
+    def running(self, call: Call, tool: BaseTool, place: Place, arguments: dict[str, Any]) -> Iterator[Step]:
         step = Step.call(call["id"], tool.name, mark_of(tool), has_stable_id=place.has_checkpointer)
+        self.changes.admit(step, was_open=call["id"] in self._calls)
+        self._raise_first_error(call, arguments)
+        admit_call(self.run, step, tool.name, arguments)
+
         ended: Future[None] = Future()
         self._unfinished.append(ended)
         try:
-            with running(self.run, step):
+            with running(self.run, step), noting_signal(step):
                 yield step
         except ParentCommand as handover:
             self._report_result(call, _describe_output(handover.args[0]))
             raise
         except BaseException as error:
-            if not is_question(error):
+            if not step.has_asked:
                 self._raised.add(call["id"])
+            if step.has_failed and not step.mark.repeatable and isinstance(error, Exception):
+                self._errors[_model_call(call), step.request] = error
             raise
         finally:
             ended.set_result(None)
 
-    def report_start(self, call: Call, step: Step, arguments: object, place: Place) -> Future[Any]:
+    def report_start(self, call: Call, step: Step, arguments: object) -> Future[Any]:
         """Returns a future that is done once the report is stored. A call that continues after a question has one."""
-        is_known = self._is_open(call["id"])
-        is_continued = is_known and call["id"] not in self._crashed
+        is_continued = self.is_continued(call)
         if call["id"] in self._crashed and not step.mark.repeatable:  # its mark was removed
-            self.run.fail(interruption([step.title]))
+            self.run.fail_as_interrupted([step.title])
         self._crashed.discard(call["id"])
 
         self._record("tool_call", dict(call))
         parts = [] if is_continued else [call_part({**call, "args": arguments}, read_only=step.mark.read_only)]
-        stored = self._send(parts)
+        return self._send(parts)
 
-        # An early adapter reported no open call. Without this report, the task would look as if it did no work.
-        if self.is_inherited(place) and not is_known and not step.mark.repeatable:
-            self.run.fail(interruption([step.title]))
-        return stored
+    def report_unsent(self, call: Call) -> Future[Any]:
+        self._record(UNSENT_KEY, dict(call))
+        return self._send([unsent_part(call["id"], call["name"], UNREACHABLE)])
 
-    def report_output(self, call: Call, step: Step, tool: BaseTool, output: object) -> Future[Any]:
+    def report_output(self, call: Call, step: Step, output: object) -> Future[Any]:
         """Reports a call's files and its result, unless it is in doubt."""
-        if step.doubt:
-            self.run.fail(step.doubt)
+        outcome = _describe_output(output)
+        has_failed = outcome.get("status") == "error" or shows_failure(outcome["response"])
+        note_result(self.run, step, shows_failure=has_failed)
 
         if isinstance(output, ToolMessage):
-            if output.status == "error" and _is_mcp_tool(tool):
-                require_server(self.run, step)
-
             for artifact in file_artifacts(call["id"], output):
                 task = self.run.task
                 update = TaskArtifactUpdateEvent(task_id=task.id, context_id=task.context_id, artifact=artifact)
                 self._unfinished.append(self.run.publish(update))
 
-        return self._report_result(call, _describe_output(output))
+        return self._report_result(call, outcome)
+
+    def is_continued(self, call: Call) -> bool:
+        """Returns True if the call has begun before a question."""
+        return self._is_open(call["id"]) and call["id"] not in self._crashed
 
     def report_node_output(self, node_id: str, messages: list[BaseMessage]) -> None:
         """Reports the results in a node's output that the task lacks.
@@ -202,6 +207,18 @@ class CallLog:
                 self._send([call_part(dict(call), read_only=False)])
                 self._report_result(call, _describe_output(message))
 
+    def _raise_first_error(self, call: Call, arguments: dict[str, Any]) -> None:
+        """A middleware that retries gets the first exception again, so that it can hand that to the model in the end.
+
+        A call without an id from a model is in the user's own loop, which might never end that way.
+        """
+        if not self._errors or _model_call(call).endswith("/"):
+            return
+
+        if error := self._errors.get((_model_call(call), request_digest(call["name"], arguments))):
+            self.run.check()
+            raise error
+
     def _has_call_in(self, node_id: str, name: str | None) -> bool:
         return any(node_id in call["path"] and call["name"] == name for call in list(self._calls.values()))
 
@@ -216,6 +233,8 @@ class CallLog:
     def _record(self, kind: str, report: Report) -> None:
         if kind == "tool_result":
             self._results[report["id"]] = report
+        elif kind == UNSENT_KEY:
+            self._calls.pop(report["id"], None)
         else:
             self._calls[report["id"]] = cast(Call, report)
             self._results.pop(report["id"], None)
@@ -231,12 +250,38 @@ class CallLog:
         return stored
 
 
-def is_question(error: BaseException) -> bool:
-    return isinstance(error, GraphInterrupt) or is_invalid_resume(error)
+class CallRecord:
+    """The report of an async call. One that has begun before a question isn't withdrawn, because it may have worked."""
+
+    def __init__(self, log: CallLog, call: Call, step: Step, arguments: object) -> None:
+        self._log = log
+        self._call = call
+        self._step = step
+        self._arguments = arguments
+        self._is_continued = log.is_continued(call)
+
+    async def renew(self) -> None:
+        await wait(self._log.report_start(self._call, self._step, self._arguments))
+
+    async def withdraw(self) -> None:
+        if not self._is_continued:
+            await wait(self._log.report_unsent(self._call))
 
 
-def _is_mcp_tool(tool: BaseTool) -> bool:
-    return getattr(tool.handle_tool_error, "__module__", None) == "langchain.mcp.tools"
+@contextmanager
+def noting_signal(step: Step) -> Iterator[None]:
+    """LangGraph asks, and hands over to another graph, with exceptions."""
+    try:
+        yield
+    except BaseException as error:
+        step.has_asked = isinstance(error, GraphInterrupt) or is_invalid_resume(error)
+        step.has_signaled = isinstance(error, GraphBubbleUp)
+        raise
+
+
+def _model_call(call: Call) -> str:
+    """Returns what the attempts of a retry have in common."""
+    return call["id"].rpartition("#")[0]
 
 
 def _is_result(message: BaseMessage) -> TypeGuard[ToolMessage]:

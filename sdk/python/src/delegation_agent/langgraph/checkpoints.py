@@ -9,6 +9,7 @@ from typing import Any
 from langchain_core.messages import AIMessage, BaseMessage, ToolCall, ToolMessage
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import BaseCheckpointSaver
+from langgraph.types import Interrupt
 
 
 @dataclass
@@ -22,15 +23,22 @@ class Write:
     value: object
 
 
-async def latest_checkpoint_id(saver: BaseCheckpointSaver[Any], config: RunnableConfig) -> str | None:
-    """Returns None if a task has stored nothing. Later checkpoints have greater ids, also in a sub-agent."""
-    found = [saved async for saved in saver.alist(config, filter=config["metadata"], limit=1)]
-    return str(found[0].config["configurable"]["checkpoint_id"]) if found else None
+async def has_checkpoint(saver: BaseCheckpointSaver[Any], config: RunnableConfig) -> bool:
+    """Returns False if a task has stored nothing."""
+    return bool([saved async for saved in saver.alist(config, filter=config["metadata"], limit=1)])
 
 
 def finished_nodes(writes: list[Write]) -> set[str]:
     """Returns the ids of the nodes whose output is stored, so that LangGraph doesn't run them again."""
     return {write.node_id for write in writes if write.key not in ("__interrupt__", "__resume__", "__error__")}
+
+
+def interrupts_in(write: Write) -> list[Interrupt]:
+    if write.key != "__interrupt__":
+        return []
+
+    stored = write.value if isinstance(write.value, list | tuple) else [write.value]
+    return [item for item in stored if isinstance(item, Interrupt)]
 
 
 def runs_again(path: str, finished: set[str]) -> bool:

@@ -6,25 +6,17 @@
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
 from langgraph.types import Interrupt
 
-from .checkpoints import Write, messages_in, open_calls
+from .checkpoints import Write, interrupts_in, messages_in, open_calls
 
 
 def last_words(writes: list[Write], interrupt: Interrupt) -> str:
     """Returns the words of the agent or sub-agent that asks, or "" if it has only spoken about an earlier step."""
     # An interrupt is stored at each level on its way up. Only the deepest one belongs to the sub-agent that asks.
-    namespaces = {write.namespace for write in writes if _has_interrupt(write, interrupt)}
+    namespaces = {write.namespace for write in writes for item in interrupts_in(write) if item.id == interrupt.id}
     asker = max(namespaces, key=len, default="")
 
     updates = [write.value for write in writes if write.namespace == asker and write.key == "messages"]
     return _words_of_open_step(messages_in(updates))
-
-
-def _has_interrupt(write: Write, interrupt: Interrupt) -> bool:
-    if write.key != "__interrupt__":
-        return False
-
-    stored = write.value if isinstance(write.value, list | tuple) else [write.value]
-    return any(isinstance(item, Interrupt) and item.id == interrupt.id for item in stored)
 
 
 def _words_of_open_step(messages: list[BaseMessage]) -> str:

@@ -7,45 +7,66 @@ A sub-agent inside a tool can't be found from its caller's graph, so the hooks a
 LangChain's callbacks aren't enough: they get neither the tool with its mark, nor its result before that becomes a text.
 """
 
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextvars import ContextVar
+from functools import partial
 from typing import Any
 
 from langchain_core.runnables import ensure_config
-from langchain_core.tools import BaseTool, base
+from langchain_core.tools import BaseTool, ToolException, base
 from langgraph.pregel import _runner
 from langgraph.pregel._loop import PregelLoop
-from langgraph.types import PregelExecutableTask
+from langgraph.types import PregelExecutableTask, RetryPolicy
 
+from ..marks import IDEMPOTENT
+from ..mcp_calls import current_exchange
+from ..outages import when_reachable
 from ..patches import patch
+from ..repeats import note_error
 from ..reports import json_text
-from ..steps import Step, pause, pause_thread, recorded, recorded_in_thread
+from ..running import enclosing, pause, pause_thread, recorded, recorded_in_thread
+from ..steps import Step, current_step
 from ..storage.gate import wait
-from .calls import CallLog, is_question
+from .calls import CallLog, CallRecord, noting_signal
 from .nodes import Place, node_step
+from .retries import guard_middleware, without_repeats
 
 # Outside a task, this is unset, and graphs and tools run as usual.
 current_log: ContextVar[CallLog] = ContextVar("current_log")
+
+type Policies = Sequence[RetryPolicy] | None
 
 
 @patch(BaseTool, "arun")
 async def _call_tool(
     arun: Callable[..., Awaitable[Any]], tool: BaseTool, tool_input: Any, *args: Any, **options: Any
 ) -> Any:
+    attempt = partial(arun, tool, tool_input, *args, **options)
     log = current_log.get(None)
     if log is None:
-        return await arun(tool, tool_input, *args, **options)
+        return await attempt()
 
     place = Place.of(ensure_config())
     call = log.identify(tool, options.get("tool_call_id"), place)
     if stored := log.stored_result(call):
         return stored
 
-    with log.running(call, tool, place) as step:
-        await wait(log.report_start(call, step, _arguments(tool, tool_input), place))
-        output = await arun(tool, tool_input, *args, **options)
-        await wait(log.report_output(call, step, tool, output))
+    arguments = _arguments(tool, tool_input)
+    try:
+        with log.running(call, tool, place, arguments) as step:
+            record = CallRecord(log, call, step, arguments)
+            await record.renew()
+
+            if _is_mcp_tool(tool):  # it has no result but the server's, or an error
+                purpose = f"reach the MCP server for {step.title}"
+                output = await when_reachable(log.run, purpose, attempt, is_error=lambda _: True, record=record)
+            else:
+                output = await attempt()
+
+            await wait(log.report_output(call, step, output))
+    except Exception:
+        await wait(log.run.stored)
+        raise
     return output
 
 
@@ -60,42 +81,66 @@ def _call_tool_in_thread(run: Callable[..., Any], tool: BaseTool, tool_input: An
     if stored := log.stored_result(call):
         return stored
 
-    with log.running(call, tool, place) as step:
-        log.report_start(call, step, _arguments(tool, tool_input), place).result()
-        output = run(tool, tool_input, *args, **options)
-        log.report_output(call, step, tool, output).result()
+    arguments = _arguments(tool, tool_input)
+    try:
+        with log.running(call, tool, place, arguments) as step:
+            log.report_start(call, step, arguments).result()
+            output = run(tool, tool_input, *args, **options)
+            log.report_output(call, step, output).result()
+    except Exception:
+        log.run.stored.result()
+        raise
     return output
 
 
 @patch(_runner, "arun_with_retry")
-async def _run_node(arun: Callable[..., Awaitable[Any]], node: PregelExecutableTask, *args: Any, **options: Any) -> Any:
+async def _run_node(
+    arun: Callable[..., Awaitable[Any]], node: PregelExecutableTask, policies: Policies, *args: Any, **options: Any
+) -> Any:
     log = current_log.get(None)
     if log is None:
-        return await arun(node, *args, **options)
+        return await arun(node, policies, *args, **options)
 
     await pause(log.run)
-    step = node_step(node)
-    if step is None:
-        return await arun(node, *args, **options)
+    node, step, has_code = _prepare(log, node, policies)
+    if not has_code:
+        with enclosing(log.run, step), noting_signal(step):
+            return await arun(node, policies, *args, **options)
 
-    async with recorded(log.run, step, inherited=log.is_inherited(Place.of(node.config))):
-        with _noting_question(step):
-            return await arun(node, *args, **options)
+    async with recorded(log.run, step):
+        with noting_signal(step):
+            return await arun(node, policies, *args, **options)
 
 
 @patch(_runner, "run_with_retry")
-def _run_node_in_thread(run: Callable[..., Any], node: PregelExecutableTask, *args: Any, **options: Any) -> Any:
+def _run_node_in_thread(
+    run: Callable[..., Any], node: PregelExecutableTask, policies: Policies, *args: Any, **options: Any
+) -> Any:
     log = current_log.get(None)
     if log is None:
-        return run(node, *args, **options)
+        return run(node, policies, *args, **options)
 
     pause_thread(log.run)
-    step = node_step(node)
-    if step is None:
-        return run(node, *args, **options)
+    node, step, has_code = _prepare(log, node, policies)
+    with (recorded_in_thread if has_code else enclosing)(log.run, step), noting_signal(step):
+        return run(node, policies, *args, **options)
 
-    with recorded_in_thread(log.run, step, inherited=log.is_inherited(Place.of(node.config))), _noting_question(step):
-        return run(node, *args, **options)
+
+@patch(PregelLoop, "_first")
+def _start_graph(start: Callable[..., Any], loop: PregelLoop, *args: Any, **options: Any) -> Any:
+    if log := current_log.get(None):
+        log.changes.require_nodes("|".join(loop.checkpoint_ns), loop.nodes)
+    return start(loop, *args, **options)
+
+
+@patch(base, "_handle_tool_error")
+def _handle_tool_error(handle: Callable[..., Any], error: ToolException, **options: Any) -> Any:
+    """With handle_tool_error, no callback gets the exception. The response to an MCP call is judged elsewhere."""
+    log = current_log.get(None)
+    call = current_step.get()
+    if log and call and not current_exchange.get():
+        note_error(log.run, call, error)
+    return handle(error, **options)
 
 
 @patch(base, "_stringify")
@@ -104,13 +149,23 @@ def _stringify(stringify: Callable[[Any], str], content: Any) -> str:
     return json_text(content) if current_log.get(None) else stringify(content)
 
 
-@contextmanager
-def _noting_question(step: Step) -> Iterator[None]:
-    try:
-        yield
-    except BaseException as error:
-        step.has_asked = is_question(error)
-        raise
+def _prepare(log: CallLog, node: PregelExecutableTask, default: Policies) -> tuple[PregelExecutableTask, Step, bool]:
+    """Returns the node to run, its step, and whether it has code of the user's own."""
+    own = node_step(node)
+    step = own or Step(Place.of(node.config).path, f"the node {node.name}", IDEMPOTENT)
+    log.changes.admit(step, was_open=node.id in (log.changes.askers or ()))
+
+    if step.is_work:
+        guard_middleware(node)
+    if policies := node.retry_policy or default:
+        step.has_retries = True
+        node = without_repeats(node, policies, log.run, step, log.refused_retries)
+
+    return node, step, own is not None
+
+
+def _is_mcp_tool(tool: BaseTool) -> bool:
+    return getattr(tool.handle_tool_error, "__module__", None) == "langchain.mcp.tools"
 
 
 def _arguments(tool: BaseTool, tool_input: Any) -> dict[str, Any]:

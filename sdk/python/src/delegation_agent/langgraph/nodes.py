@@ -4,9 +4,11 @@
 """Finds the user's code in a node. LangChain 1.7 keeps middleware only in the closures of its own functions."""
 
 import inspect
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
 from itertools import takewhile
+from types import CellType
 from typing import Any
 
 from langchain.agents.middleware import AgentMiddleware
@@ -15,7 +17,7 @@ from langchain_core.output_parsers import BaseOutputParser
 from langchain_core.prompts import BasePromptTemplate
 from langchain_core.runnables import RunnableBinding, RunnableConfig, RunnableLambda
 from langchain_core.tools import BaseTool
-from langgraph._internal._constants import CONFIG_KEY_CHECKPOINT_MAP, CONFIG_KEY_CHECKPOINT_NS, CONFIG_KEY_CHECKPOINTER
+from langgraph._internal._constants import CONFIG_KEY_CHECKPOINT_NS, CONFIG_KEY_CHECKPOINTER
 from langgraph._internal._runnable import RunnableCallable, RunnableSeq
 from langgraph.graph.state import CompiledStateGraph
 from langgraph.prebuilt import ToolNode
@@ -23,7 +25,7 @@ from langgraph.pregel import Pregel
 from langgraph.pregel._write import ChannelWrite
 from langgraph.types import PregelExecutableTask
 
-from ..marks import IDEMPOTENT, UNMARKED, mark_of
+from ..marks import IDEMPOTENT, READ_ONLY, UNMARKED, Mark, mark_of
 from ..steps import Step
 
 type Graph = CompiledStateGraph[Any, Any, Any, Any]
@@ -41,7 +43,6 @@ class Place:
     """Where in a graph a node runs."""
 
     path: str  # has the names and ids of the nodes, from the graph's down to the sub-agent's
-    checkpoint_id: str
     has_checkpointer: bool  # otherwise the ids differ after a restart
 
     @classmethod
@@ -49,26 +50,43 @@ class Place:
         values = config.get("configurable", {})
         return cls(
             values.get(CONFIG_KEY_CHECKPOINT_NS, ""),
-            max(values.get(CONFIG_KEY_CHECKPOINT_MAP, {}).values(), default=""),
             bool(values.get(CONFIG_KEY_CHECKPOINTER)),
         )
 
 
 def node_step(node: PregelExecutableTask) -> Step | None:
     """Returns None for a node without code of the user's own, such as a model's call or a ToolNode."""
-    # A node is followed by the writers of its output. If it is a chain of runnables, LangGraph flattens that.
-    chain = node.proc.steps if isinstance(node.proc, RunnableSeq) else [node.proc]
-    actions = list(takewhile(lambda action: not ChannelWrite.is_writer(action), chain))
-    if not any(map(user_code, actions)):
+    code = [part for action in _actions(node) for part in _marked_or_own_code(action)]
+    if not code:
         return None
 
-    code = [part for action in actions if not _is_marked(action) for part in user_code(action)]
-    unmarked = [part for part in code if not _is_marked(part)]
+    unmarked = [part for part in code if not _mark(part).repeatable]
     is_middleware = unmarked and isinstance(unmarked[0], AgentMiddleware)
     title = f"the middleware {unmarked[0].name}" if is_middleware else f"the node {node.name}"
 
+    marked = READ_ONLY if all(_mark(part).read_only for part in code) else IDEMPOTENT
     place = Place.of(node.config)
-    return Step(place.path, title, UNMARKED if unmarked else IDEMPOTENT, has_stable_id=place.has_checkpointer)
+    return Step(place.path, title, UNMARKED if unmarked else marked, has_stable_id=place.has_checkpointer)
+
+
+def unmarked_code(action: object) -> list[Any]:
+    return [part for part in _marked_or_own_code(action) if not _mark(part).repeatable]
+
+
+def chains_in(node: PregelExecutableTask) -> Iterator[object]:
+    """Yields the functions of a node in whose closures there may be a chain of middleware."""
+    for action in _actions(node):
+        names = ("_wrap_tool_call", "_awrap_tool_call") if isinstance(action, ToolNode) else ("func", "afunc")
+        yield from (getattr(action, name, None) for name in names)
+
+
+def chain_cells(function: object) -> dict[str, CellType]:
+    """Returns the variables in which a function of LangChain's keeps middleware, by their names."""
+    if not (inspect.isfunction(function) and _is_from_library(function)):
+        return {}
+
+    variables = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+    return {name: variables[name] for name in _CHAIN_VARIABLES if name in variables}
 
 
 def user_code(action: object) -> list[Any]:
@@ -90,6 +108,18 @@ def user_code(action: object) -> list[Any]:
     return _user_code_in_function(action)
 
 
+def _actions(node: PregelExecutableTask) -> list[Any]:
+    """A node is followed by the writers of its output. If it is a chain of runnables, LangGraph flattens that."""
+    chain = node.proc.steps if isinstance(node.proc, RunnableSeq) else [node.proc]
+    return list(takewhile(lambda action: not ChannelWrite.is_writer(action), chain))
+
+
+def _marked_or_own_code(action: object) -> list[Any]:
+    """A mark on a runnable covers the code in it."""
+    code = user_code(action)
+    return [action] if code and _mark(action).repeatable else code
+
+
 def _user_code_in_function(wrapper: Any) -> list[Any]:
     function = inspect.unwrap(wrapper, stop=lambda outer: inspect.ismethod(outer) or mark_of(outer).repeatable)
 
@@ -98,19 +128,17 @@ def _user_code_in_function(wrapper: Any) -> list[Any]:
     if isinstance(function, partial) or not (inspect.isfunction(function) and _is_from_library(function)):
         return [function]
 
-    variables = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
-    return [part for name in _CHAIN_VARIABLES if name in variables for part in user_code(variables[name].cell_contents)]
+    return [part for cell in chain_cells(function).values() for part in user_code(cell.cell_contents)]
 
 
-def _is_marked(code: Any) -> bool:
-    if mark_of(code).repeatable:
-        return True
-    if not isinstance(code, AgentMiddleware):
-        return False
+def _mark(code: Any) -> Mark:
+    if mark_of(code).repeatable or not isinstance(code, AgentMiddleware):
+        return mark_of(code)
 
     # A mark below a decorator such as @before_model is on the function that the middleware's methods call.
     methods = filter(inspect.isfunction, vars(type(code)).values())
-    return any(mark_of(inspect.getclosurevars(method).nonlocals.get("func")).repeatable for method in methods)
+    marks = (mark_of(inspect.getclosurevars(method).nonlocals.get("func")) for method in methods)
+    return next((mark for mark in marks if mark.repeatable), UNMARKED)
 
 
 def _is_from_library(value: Any) -> bool:

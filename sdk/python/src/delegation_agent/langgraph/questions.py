@@ -8,7 +8,8 @@ from typing import Any
 from a2a.types import Message, Part, Task
 from langgraph.types import Command, Interrupt
 
-from ..reports import data_part, part_data
+from ..repeats import refuse_failed_request
+from ..reports import data_part, json_text, part_data
 from ..run import Run
 from ..storage.tasks import QUESTION_ARTIFACT
 from .parts import message_text
@@ -20,6 +21,8 @@ _DEFAULT_DESCRIPTION = "Tool execution requires approval"
 async def ask(run: Run, interrupt: Interrupt, words: str) -> None:
     """Publishes an interrupt as LangGraph's Agent Server does, so that the operator applies its rules for replies."""
     updater = run.updater
+    for call in calls_to_approve(interrupt):
+        refuse_failed_request(run, str(call.get("name")), call.get("args") or {})
 
     # The model's words get their own message. Inside the question, they could imitate a call.
     if words:
@@ -27,7 +30,7 @@ async def ask(run: Run, interrupt: Interrupt, words: str) -> None:
 
     await updater.add_artifact([data_part(_form(interrupt))], artifact_id=QUESTION_ARTIFACT, name="Interrupt")
 
-    text = "The agent waits for your decision." if _calls_to_approve(interrupt) else "The agent asks:"
+    text = "The agent waits for your decision." if calls_to_approve(interrupt) else "The agent asks:"
     await updater.requires_input(updater.new_agent_message([Part(text=text)], {"interrupt": interrupt.id}))
 
 
@@ -41,7 +44,7 @@ def resume_command(task: Task, reply: Message, interrupts: tuple[Interrupt, ...]
 
     A reply resumes only the interrupt that the user saw. Otherwise a repeated approval would approve the next call.
     """
-    interrupt = next((interrupt for interrupt in interrupts if interrupt.id == _last_asked(task)), None)
+    interrupt = open_question(task, interrupts)
     if interrupt is None:
         return None
 
@@ -50,7 +53,7 @@ def resume_command(task: Task, reply: Message, interrupts: tuple[Interrupt, ...]
             return Command(resume={interrupt.id: values[interrupt.id]})
 
     # Words never reach a graph's own code, because `if interrupt(...)` takes "no" for a yes.
-    calls = _calls_to_approve(interrupt)
+    calls = calls_to_approve(interrupt)
     decision = _decision(reply)
     if not (calls and decision):
         return None
@@ -59,7 +62,17 @@ def resume_command(task: Task, reply: Message, interrupts: tuple[Interrupt, ...]
     return Command(resume={interrupt.id: {"decisions": [decision] * len(calls)} if is_batched else decision})
 
 
-def _calls_to_approve(interrupt: Interrupt) -> list[dict[str, Any]]:
+def open_question(task: Task, interrupts: tuple[Interrupt, ...]) -> Interrupt | None:
+    """Returns the interrupt of the task's latest question, unless the graph has left it."""
+    return next((interrupt for interrupt in interrupts if interrupt.id == last_asked(task)), None)
+
+
+def subject(interrupt: Interrupt) -> str:
+    """Returns what a reply decides. For an approval that is its calls, whatever their descriptions are."""
+    return json_text([(call.get("name"), call.get("args")) for call in calls_to_approve(interrupt)] or interrupt.value)
+
+
+def calls_to_approve(interrupt: Interrupt) -> list[dict[str, Any]]:
     """Returns the calls that HumanInTheLoopMiddleware asks about, in its modes "batched" and "per_call"."""
     match interrupt.value:
         case {"action_requests": [*calls]}:
@@ -74,7 +87,7 @@ def _form(interrupt: Interrupt) -> dict[str, Any]:
     if interrupt.response_schema is not None:
         form["response_schema"] = interrupt.response_schema
 
-    if calls := [_without_default_description(call) for call in _calls_to_approve(interrupt)]:
+    if calls := [_without_default_description(call) for call in calls_to_approve(interrupt)]:
         is_batched = "action_requests" in interrupt.value
         form["value"] = {**interrupt.value, "action_requests": calls} if is_batched else calls[0]
     return form
@@ -95,7 +108,7 @@ def _decision(reply: Message) -> dict[str, str] | None:
     return None
 
 
-def _last_asked(task: Task) -> str | None:
+def last_asked(task: Task) -> str | None:
     """Returns the id of the interrupt in the task's latest question."""
     asked = [m.metadata["interrupt"] for m in task.history if "interrupt" in m.metadata]
     return str(asked[-1]) if asked else None

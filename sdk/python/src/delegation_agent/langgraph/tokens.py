@@ -1,7 +1,7 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Counts the tokens of every model that a task calls, also in a tool, a sub-agent or a middleware."""
+"""Sees every model that a task calls, also in a tool, a sub-agent or a middleware, and counts its tokens."""
 
 from contextvars import ContextVar
 from typing import Any
@@ -10,6 +10,7 @@ from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.outputs import LLMResult
 from langchain_core.tracers.context import register_configure_hook
 
+from ..repeats import note_model_call
 from ..run import Run
 
 
@@ -26,7 +27,12 @@ class TokenCounter(BaseCallbackHandler):
 
     on_llm_start = on_chat_model_start
 
+    def on_llm_error(self, *_args: Any, **_options: Any) -> None:
+        note_model_call(has_failed=True)
+
     def on_llm_end(self, response: LLMResult, **_options: Any) -> None:
+        note_model_call(has_failed=False)
+
         for choices in response.generations:
             # Each choice repeats the usage of the whole response.
             message = getattr(choices[0], "message", None) if choices else None

@@ -19,6 +19,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import BaseRoute, Route
 
+from ..run import Process
 from ..storage import schema, tasks
 from ..storage.database import Database
 from ..storage.feed import Feed
@@ -107,21 +108,20 @@ async def _lifespan(
         adapter = await stack.enter_async_context(open_adapter(settings, database))
 
         feed = Feed(database)
-        admission = asyncio.Lock()
-        supervisor = Supervisor(adapter, database, feed, options.get("token_limit"))
+        supervisor = Supervisor(adapter, Process(database, feed, options.get("token_limit"), settings.mcp_wait_seconds))
         stack.push_async_callback(supervisor.stop)
 
         card = complete_card(
             options.get("card") or await adapter.card(), settings.url, store_id, adapter.reports_all_work
         )
         app.state.card = agent_card_to_dict(card)
-        app.state.dispatcher = JsonRpcDispatcher(Handler(database, feed, supervisor, admission))
+        app.state.dispatcher = JsonRpcDispatcher(Handler(database, feed, supervisor))
         app.state.supervisor = supervisor
 
         # The delay begins after any slow start, because it has to run while the server accepts requests.
         for task_id in await database.read(tasks.running):
             supervisor.start(task_id, delay=settings.resume_delay_seconds)
 
-        stack.callback(asyncio.create_task(prune_forever(adapter, database, admission)).cancel)
+        stack.callback(asyncio.create_task(prune_forever(adapter, database)).cancel)
         stack.enter_context(drain_at_signal(supervisor.drain))
         yield

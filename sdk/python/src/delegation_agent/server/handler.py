@@ -12,6 +12,7 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from functools import partial
 from typing import Any, NoReturn
+from weakref import WeakValueDictionary
 
 from a2a.server.agent_execution import RequestContext
 from a2a.server.context import ServerCallContext
@@ -50,18 +51,20 @@ from .supervisor import Supervisor
 
 
 class Handler(RequestHandler):
-    def __init__(self, database: Database, feed: Feed, supervisor: Supervisor, admission: asyncio.Lock) -> None:
+    def __init__(self, database: Database, feed: Feed, supervisor: Supervisor) -> None:
         self._database = database
         self._feed = feed
         self._supervisor = supervisor
-        self._admission = admission
+
+        # A copy waits while its message is being written, because neither a refusal nor a task would be certain.
+        self._admissions: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
 
     async def on_message_send(self, params: SendMessageRequest, context: ServerCallContext) -> Task:
         history_length = _history_length(params.configuration)
         task_id = await asyncio.shield(self._accept(params, context))
 
         if not params.configuration.return_immediately:
-            async for _event in self._follow(task_id, 0, until=tasks.is_settled):
+            async for _event in self._follow(task_id, context, 0, until=tasks.is_settled):
                 pass
         return await self._task(task_id, context, history_length)
 
@@ -71,7 +74,7 @@ class Handler(RequestHandler):
         history_length = _history_length(params.configuration)
         task_id = await asyncio.shield(self._accept(params, context))
 
-        async with aclosing(self._follow(task_id, history_length, until=tasks.is_settled)) as events:
+        async with aclosing(self._follow(task_id, context, history_length, until=tasks.is_settled)) as events:
             async for event in events:
                 yield event
 
@@ -101,7 +104,7 @@ class Handler(RequestHandler):
         if _has_ended(task.status):
             raise UnsupportedOperationError("The task has ended.")
 
-        async with aclosing(self._follow(task.id, tasks.WHOLE_HISTORY, until=_has_ended)) as events:
+        async with aclosing(self._follow(task.id, context, tasks.WHOLE_HISTORY, until=_has_ended)) as events:
             async for event in events:
                 yield event
 
@@ -123,7 +126,7 @@ class Handler(RequestHandler):
         if message.role != Role.ROLE_USER:  # the agent's own messages are evidence of its work
             raise InvalidParamsError("role: the agent accepts only a user's messages. Set it to ROLE_USER.")
 
-        async with self._admission:
+        async with self._admissions.setdefault((_caller(context), message.message_id), asyncio.Lock()):
             try:
                 task_id = await self._database.read(
                     partial(messages.find_copy, caller=_caller(context), message=message)
@@ -152,8 +155,15 @@ class Handler(RequestHandler):
         return await self._database.read(load)
 
     async def _follow(
-        self, task_id: str, history_length: int, *, until: Callable[[TaskStatus], bool]
+        self, task_id: str, context: ServerCallContext, history_length: int, *, until: Callable[[TaskStatus], bool]
     ) -> AsyncGenerator[Event]:
+        # A follower joins in the order of writes, and so would wait behind one that fails.
+        if not self._database.gate.is_open:
+            task = await self._task(task_id, context, history_length)
+            if until(task.status):
+                yield task
+                return
+
         async with aclosing(self._feed.follow(task_id, history_length)) as events:
             async for event in events:
                 yield event

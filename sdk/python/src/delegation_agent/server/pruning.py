@@ -21,14 +21,12 @@ INTERVAL = timedelta(hours=1)
 logger = logging.getLogger(__name__)
 
 
-async def prune_forever(adapter: Adapter, database: Database, admission: asyncio.Lock) -> None:
-    """`admission` keeps a new task out of a conversation that is half deleted."""
+async def prune_forever(adapter: Adapter, database: Database) -> None:
     while True:
         before = time.time() - RETENTION.total_seconds()
         for context_id in await database.read(partial(conversations.expired, before=before)):
             try:
-                async with admission:
-                    await _prune(adapter, database, context_id, before)
+                await _prune(adapter, database, context_id, before)
             except Exception:
                 logger.exception("Conversation %s can't be pruned", context_id)
 
@@ -36,7 +34,7 @@ async def prune_forever(adapter: Adapter, database: Database, admission: asyncio
 
 
 async def _prune(adapter: Adapter, database: Database, context_id: str, before: float) -> None:
-    """The tasks go first, so that after a crash no revision is accepted whose conversation is gone."""
+    """The tasks go first, so that no task enters a conversation that is half deleted."""
     if await wait(database.write(partial(conversations.delete_tasks_if_expired, context_id=context_id, before=before))):
         await adapter.forget(context_id)
-        await wait(database.write(partial(conversations.delete, context_id=context_id)))
+        await wait(database.write(partial(conversations.mark_pruned, context_id=context_id)))

@@ -60,6 +60,8 @@ class Settings:
     namespaces: list[str] = field(default_factory=_namespaces)
     # A job may have been canceled while the agent was down. The operator repeats that at least every 30 seconds.
     resume_delay_seconds: float = field(default_factory=lambda: _number("RESUME_DELAY_SECONDS", 45))
+    # How long a step waits for an MCP server that can't be reached, before its task fails.
+    mcp_wait_seconds: float = field(default_factory=lambda: _number("MCP_WAIT_SECONDS", 300))
 
     def __post_init__(self) -> None:
         if self.public_url and not self.public_url.startswith(("http://", "https://")):

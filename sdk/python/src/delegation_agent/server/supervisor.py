@@ -15,11 +15,9 @@ from a2a.server.routes.common import StarletteUser
 from a2a.types import Part, SendMessageRequest, Task, TaskState
 from starlette.authentication import SimpleUser
 
-from ..errors import TaskEndedError, TaskError, describe_error, interruption
-from ..run import Run, Start, current_run
-from ..storage import messages, steps, tasks
-from ..storage.database import Database
-from ..storage.feed import Feed
+from ..errors import TaskEndedError, TaskError, describe_error
+from ..run import Process, Run, Start, current_run
+from ..storage import attempts, messages, steps, tasks
 from ..storage.gate import wait
 from .adapter import Adapter
 
@@ -29,11 +27,10 @@ logger = logging.getLogger(__name__)
 
 
 class Supervisor:
-    def __init__(self, adapter: Adapter, database: Database, feed: Feed, token_limit: int | None) -> None:
+    def __init__(self, adapter: Adapter, process: Process) -> None:
         self._adapter = adapter
-        self._database = database
-        self._feed = feed
-        self._token_limit = token_limit
+        self._process = process
+        self._database = process.database
         self._runs: dict[asyncio.Task[None], Run | None] = {}
 
     def start(self, task_id: str, caller: ServerCallContext | None = None, delay: float = 0) -> None:
@@ -44,7 +41,7 @@ class Supervisor:
 
     async def cancel(self, task: Task, context: RequestContext) -> None:
         """Raises TaskEndedError if the task has ended."""
-        await wait(self._feed.publish(tasks.status_update(task, TaskState.TASK_STATE_CANCELED)))
+        await wait(self._process.feed.publish(tasks.status_update(task, TaskState.TASK_STATE_CANCELED)))
 
         for work, run in self._runs.items():
             if run and run.task.id == task.id:
@@ -59,7 +56,7 @@ class Supervisor:
     async def drain(self) -> None:
         """Starts no further step, and returns once the open ones have finished."""
         self._database.gate.close()
-        while not all(run is None or run.is_parked for run in self._runs.values()):
+        while not all(run is None or run.activity.is_parked for run in self._runs.values()):
             await asyncio.sleep(0.1)
 
     async def stop(self) -> None:
@@ -77,9 +74,9 @@ class Supervisor:
         try:
             await asyncio.sleep(delay)
             await wait(self._database.gate.opened())
-            start = await wait(self._database.write(partial(_begin_run, task_id=task_id, caller=caller)))
+            start = await wait(self._database.write(partial(begin_run, task_id=task_id, caller=caller)))
 
-            run = Run(start, self._database, self._feed, self._token_limit)
+            run = Run(start, self._process)
             self._runs[_current_task()] = run
             current_run.set(run)
             await self._execute(run, start.progress)
@@ -111,13 +108,16 @@ def _current_task() -> asyncio.Task[None]:
 
 
 def _check_resumption(run: Run, progress: tasks.Progress) -> None:
-    if unsafe := [step.title for step in run.earlier_steps.values() if step.open and not step.repeatable]:
-        run.fail(interruption(unsafe))
+    interrupted = [step for step in run.earlier_steps.values() if step.open]
+    if unsafe := [step.title for step in interrupted if not step.repeatable]:
+        run.fail_as_interrupted(unsafe)
     if progress.runs > MAX_RUNS:
-        run.fail(f"The task was interrupted {MAX_RUNS} times.")
+        run.fail(f"The task was interrupted {MAX_RUNS} times.", in_doubt=[step.title for step in interrupted])
+
+    run.check()
 
 
-def _begin_run(database: sqlite3.Connection, task_id: str, caller: ServerCallContext | None) -> Start:
+def begin_run(database: sqlite3.Connection, task_id: str, caller: ServerCallContext | None) -> Start:
     row = tasks.require_unfinished(database, task_id)
     progress = replace(row.progress, runs=row.progress.runs + 1)
     tasks.apply(database, tasks.status_update(row.head, TaskState.TASK_STATE_WORKING), progress)
@@ -128,7 +128,15 @@ def _begin_run(database: sqlite3.Connection, task_id: str, caller: ServerCallCon
 
     request = SendMessageRequest(message=message, metadata=metadata)
     context = RequestContext(caller or _restored_caller(row.caller), request, task.id, task.context_id, task)
-    return Start(task, message, context, progress, steps.entries(database, task_id))
+    return Start(
+        task=task,
+        message=message,
+        context=context,
+        progress=progress,
+        steps=steps.entries(database, task_id),
+        failed_calls=attempts.failed_calls(database, task_id),
+        inner_work=attempts.inner_work(database, task_id),
+    )
 
 
 def _restored_caller(name: str) -> ServerCallContext:

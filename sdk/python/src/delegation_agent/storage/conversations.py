@@ -5,14 +5,12 @@
 
 import sqlite3
 
-from a2a.utils.constants import TERMINAL_TASK_STATES
-
-_ENDED = ", ".join(map(str, sorted(TERMINAL_TASK_STATES)))
+from .tasks import ENDED_STATES
 
 # This also finds a conversation whose tasks are gone, because a crash has interrupted its pruning.
 _EXPIRED = f"""
-SELECT id FROM conversations WHERE NOT EXISTS (
-    SELECT 1 FROM tasks WHERE context_id = conversations.id AND (state NOT IN ({_ENDED}) OR written >= ?)
+SELECT id FROM conversations WHERE NOT pruned AND NOT EXISTS (
+    SELECT 1 FROM tasks WHERE context_id = conversations.id AND (state NOT IN ({ENDED_STATES}) OR written >= ?)
 )
 """
 
@@ -20,6 +18,10 @@ SELECT id FROM conversations WHERE NOT EXISTS (
 def caller_of(database: sqlite3.Connection, context_id: str) -> str | None:
     row = database.execute("SELECT caller FROM conversations WHERE id = ?", [context_id]).fetchone()
     return str(row[0]) if row else None
+
+
+def has_tasks(database: sqlite3.Connection, context_id: str) -> bool:
+    return database.execute("SELECT 1 FROM tasks WHERE context_id = ?", [context_id]).fetchone() is not None
 
 
 def expired(database: sqlite3.Connection, before: float) -> list[str]:
@@ -35,5 +37,6 @@ def delete_tasks_if_expired(database: sqlite3.Connection, context_id: str, befor
     return True
 
 
-def delete(database: sqlite3.Connection, context_id: str) -> None:
-    database.execute("DELETE FROM conversations WHERE id = ?", [context_id])
+def mark_pruned(database: sqlite3.Connection, context_id: str) -> None:
+    """Keeps the id, so that no later task takes an empty conversation for the one that its job has asked for."""
+    database.execute("UPDATE conversations SET pruned = TRUE WHERE id = ?", [context_id])

@@ -30,13 +30,16 @@ class DatabaseInUseError(RuntimeError):
 class Database:
     """Writes in the order of their submission, in a thread of its own. Reads don't wait for that thread."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path | None) -> None:
+        """Without a path, the database is in memory, and only its writes see its tables."""
         self.gate = Gate()
         self._closing = threading.Event()
         self._resources = ExitStack()
 
-        path.parent.mkdir(parents=True, exist_ok=True)
-        self._lock(path)
+        if path:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            self._lock(path)
+
         self._write_connection = self._connect(path)
         self._read_connection = self._connect(path)
         self._writer = self._resources.enter_context(ThreadPoolExecutor(1, "task-writer"))
@@ -105,8 +108,8 @@ class Database:
             lock.close()
             raise DatabaseInUseError(f"Another agent uses {path}. Run one replica, or set DATA for each.") from None
 
-    def _connect(self, path: Path) -> sqlite3.Connection:
-        connection = sqlite3.connect(path, autocommit=True, check_same_thread=False)
+    def _connect(self, path: Path | None) -> sqlite3.Connection:
+        connection = sqlite3.connect(path or ":memory:", autocommit=True, check_same_thread=False)
         self._resources.callback(connection.close)
         connection.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON")
         return connection

@@ -78,7 +78,8 @@ def _digest(value: object) -> str:
 
 
 def _start_task(database: sqlite3.Connection, caller: str, message: Message) -> TaskStatusUpdateEvent:
-    if conversations.caller_of(database, message.context_id) not in (None, caller):
+    owner = conversations.caller_of(database, message.context_id)
+    if owner not in (None, caller):
         raise InvalidParamsError("contextId: it belongs to another caller. Use a new one.")
 
     # Without the conversation, the model would take a revision for a new request.
@@ -86,6 +87,10 @@ def _start_task(database: sqlite3.Connection, caller: str, message: Message) -> 
         earlier = tasks.find(database, task_id)
         if earlier is None or earlier.caller != caller:
             raise InvalidParamsError("The agent no longer has the task that the message refers to. Create a new job.")
+    if owner is not None and not conversations.has_tasks(database, message.context_id):
+        raise InvalidParamsError(
+            "contextId: the agent has deleted this conversation for its age. Use another contextId."
+        )
 
     task = Task(id=str(uuid.uuid4()), context_id=message.context_id or str(uuid.uuid4()))
     update = tasks.status_update(task, TaskState.TASK_STATE_SUBMITTED)

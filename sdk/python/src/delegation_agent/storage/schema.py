@@ -1,22 +1,16 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Creates the tables, and migrates the database of an agent that was copied from an earlier release's examples."""
+"""Creates the tables, and brings those of earlier releases up to date."""
 
-import json
 import secrets
 import sqlite3
 
-from a2a.types import Role, Task, TaskState
-from a2a.utils.constants import INTERRUPTED_TASK_STATES
-from google.protobuf.json_format import ParseDict
+from . import examples, tasks
 
-from . import messages, tasks
-from .tasks import Progress
+VERSION = 2
 
-VERSION = 1
-
-_TABLES = """
+_VERSION_1 = """
 CREATE TABLE store (id TEXT NOT NULL);
 
 CREATE TABLE conversations (id TEXT PRIMARY KEY, caller TEXT NOT NULL);
@@ -54,54 +48,57 @@ CREATE TABLE steps (
 );
 """
 
+_VERSION_2 = """
+-- opened_as is the id at the last start. It differs once the user has given a restored backup a new one.
+ALTER TABLE store ADD COLUMN opened_as TEXT;
+UPDATE store SET opened_as = id;
+
+ALTER TABLE conversations ADD COLUMN pruned INTEGER NOT NULL DEFAULT FALSE;
+CREATE INDEX unpruned_conversations ON conversations (id) WHERE NOT pruned;
+
+CREATE TABLE failed_calls (
+    task_id TEXT NOT NULL REFERENCES tasks ON DELETE CASCADE, id TEXT NOT NULL, request TEXT NOT NULL,
+    repeatable INTEGER NOT NULL, heir TEXT NOT NULL,
+    PRIMARY KEY (task_id, id)
+);
+
+-- The first work that has begun inside a step which a model or a retry could begin again.
+CREATE TABLE inner_work (
+    task_id TEXT NOT NULL REFERENCES tasks ON DELETE CASCADE, step_id TEXT NOT NULL, title TEXT NOT NULL,
+    PRIMARY KEY (task_id, step_id)
+);
+"""
+
+_RESTORED = (
+    "The agent's data was restored from a backup, and the task may have continued after that was taken. "
+    "Check whether its work was done."
+)
+
 
 def prepare(database: sqlite3.Connection) -> str:
     """Brings a database to this version, and returns the random id of its store."""
     [version] = database.execute("PRAGMA user_version").fetchone()
     if version > VERSION:
         raise RuntimeError("A later release of delegation-agent has written the agent's data. Install that release.")
-    if version == 0:
-        _create(database)
+    if version < VERSION:
+        _migrate(database, version)
 
-    [store_id] = database.execute("SELECT id FROM store").fetchone()
+    store_id, opened_as = database.execute("SELECT id, opened_as FROM store").fetchone()
+    if store_id != opened_as:
+        for task_id in tasks.unfinished(database):
+            tasks.fail_in_doubt(database, task_id, _RESTORED)
+        database.execute("UPDATE store SET opened_as = id")
+
     return str(store_id)
 
 
-def _create(database: sqlite3.Connection) -> None:
-    has_sdk_tasks = database.execute("SELECT 1 FROM sqlite_schema WHERE name = 'tasks'").fetchone()
-    if has_sdk_tasks:
-        database.execute("ALTER TABLE tasks RENAME TO sdk_tasks")
+def _migrate(database: sqlite3.Connection, version: int) -> None:
+    """Version 0 is an empty file, or that of an agent which was copied from an earlier release's examples."""
+    if version == 0:
+        examples.set_tasks_aside(database)
+        database.executescript(_VERSION_1)
+        database.execute("INSERT INTO store VALUES (?)", [secrets.token_hex(16)])
 
-    database.executescript(_TABLES)
-    database.execute("INSERT INTO store VALUES (?)", [secrets.token_hex(16)])
+    database.executescript(_VERSION_2)
+    examples.take_over_tasks(database)
     database.execute(f"PRAGMA user_version = {VERSION}")
-
-    # If the old table stayed, a rollback to the old agent would resume tasks that have ended since.
-    if has_sdk_tasks:
-        _import_sdk_tasks(database)
-        database.execute("DROP TABLE sdk_tasks")
-
-
-def _import_sdk_tasks(database: sqlite3.Connection) -> None:
-    """Reads the table of DatabaseTaskStore in a2a-sdk 1.4."""
-    members = ("status", "artifacts", "history", "metadata")
-    rows = database.execute(f"SELECT id, context_id, owner, {', '.join(members)} FROM sdk_tasks ORDER BY last_updated")
-
-    for task_id, context_id, caller, *values in rows:
-        stored = {member: json.loads(value or "null") for member, value in zip(members, values, strict=True)}
-        _import_task(database, ParseDict(stored, Task(id=task_id, context_id=context_id)), caller or "")
-
-
-def _import_task(database: sqlite3.Connection, task: Task, caller: str) -> None:
-    # The SDK stores a reply, and removes the question, before it changes the state.
-    if task.status.state in INTERRUPTED_TASK_STATES and not task.status.HasField("message"):
-        task.status.state = TaskState.TASK_STATE_WORKING
-
-    received = [message for message in task.history if message.role == Role.ROLE_USER]
-    latest_id = received[-1].message_id if received else ""
-    message_id, _, count = str(dict(task.metadata).get("run", "")).rpartition("#")
-    runs = int(count) if message_id and message_id == latest_id else 0
-
-    tasks.insert(database, task, caller, Progress(latest_id, runs, inherited=runs > 0, lacks_tokens=True))
-    for message in received:
-        messages.insert_imported(database, caller, message, task.id)

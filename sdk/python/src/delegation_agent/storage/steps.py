@@ -16,10 +16,12 @@ class Entry:
     open: bool
 
 
-def begin(database: sqlite3.Connection, task_id: str, step_id: str, title: str, repeatable: bool) -> None:
+def begin(database: sqlite3.Connection, task_id: str, step_id: str, entry: Entry) -> None:
     """Raises TaskEndedError if the task has ended."""
     tasks.require_unfinished(database, task_id)
-    database.execute("INSERT OR REPLACE INTO steps VALUES (?, ?, ?, ?, TRUE)", [task_id, step_id, title, repeatable])
+
+    row = [task_id, step_id, entry.title, entry.repeatable, entry.open]
+    database.execute("INSERT OR REPLACE INTO steps VALUES (?, ?, ?, ?, ?)", row)
 
 
 def end(database: sqlite3.Connection, task_id: str, step_id: str) -> None:

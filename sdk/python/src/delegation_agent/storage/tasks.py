@@ -13,6 +13,7 @@ from a2a.types import (
     ListTasksRequest,
     ListTasksResponse,
     Message,
+    Part,
     Task,
     TaskArtifactUpdateEvent,
     TaskState,
@@ -24,12 +25,14 @@ from a2a.utils.errors import InvalidParamsError
 from a2a.utils.task import ListTasksCursor, decode_list_tasks_cursor, encode_list_tasks_cursor
 
 from ..errors import TaskEndedError
-from ..reports import TOKEN_USAGE_KEY
+from ..reports import TOKEN_USAGE_KEY, agent_message, doubt_part
 
 # An artifact with this id belongs to the open question, and is removed with it. A2A has no event for that.
 QUESTION_ARTIFACT = "a2a.delegation.dev/question"
 
 WHOLE_HISTORY = -1
+
+ENDED_STATES = ", ".join(map(str, sorted(TERMINAL_TASK_STATES)))  # for SQL
 
 type Update = TaskStatusUpdateEvent | TaskArtifactUpdateEvent
 
@@ -40,13 +43,14 @@ class Progress:
 
     message_id: str  # of the latest message from the caller
     runs: int = 0  # of that message
-    inherited: bool = False  # true if an adapter that recorded no steps has begun to handle that message
+    asked_in: str = ""  # the id of the process whose code has asked the latest question
+    failure: str = ""  # the cause, once a run has decided to fail the task
     input_tokens: int = 0
     output_tokens: int = 0
     lacks_tokens: bool = False  # true if the counts are incomplete
 
     def after_reply(self, message_id: str) -> Progress:
-        return replace(self, message_id=message_id, runs=0, inherited=False)
+        return replace(self, message_id=message_id, runs=0)
 
 
 @dataclass(frozen=True)
@@ -59,7 +63,7 @@ class Row:
 def insert(database: sqlite3.Connection, task: Task, caller: str, progress: Progress) -> None:
     head = Task(id=task.id, context_id=task.context_id, status=task.status, metadata=task.metadata or None)
 
-    database.execute("INSERT OR IGNORE INTO conversations VALUES (?, ?)", [task.context_id, caller])
+    database.execute("INSERT OR IGNORE INTO conversations (id, caller) VALUES (?, ?)", [task.context_id, caller])
     database.execute("INSERT INTO tasks VALUES (?, ?, ?, 0, 0, 0, '', '')", [task.id, task.context_id, caller])
     _save_head(database, head, progress)
 
@@ -109,6 +113,15 @@ def apply(database: sqlite3.Connection, update: Update, progress: Progress | Non
     _save_head(database, head, progress or row.progress)
 
 
+def fail_in_doubt(database: sqlite3.Connection, task_id: str, cause: str) -> None:
+    """Fails a task that may have done more than its history shows. An open call keeps its job from being retried."""
+    head = require_unfinished(database, task_id).head
+    doubt = agent_message(head, [doubt_part("unrecorded work")])
+
+    apply(database, status_update(head, TaskState.TASK_STATE_WORKING, doubt))
+    apply(database, status_update(head, TaskState.TASK_STATE_FAILED, agent_message(head, [Part(text=cause)])))
+
+
 def append_message(database: sqlite3.Connection, task_id: str, message: Message) -> None:
     database.execute("INSERT INTO history VALUES (?, ?)", [task_id, message.SerializeToString()])
 
@@ -127,6 +140,11 @@ def is_settled(status: TaskStatus) -> bool:
 def running(database: sqlite3.Connection) -> list[str]:
     states = [TaskState.TASK_STATE_SUBMITTED, TaskState.TASK_STATE_WORKING]
     return [row[0] for row in database.execute("SELECT id FROM tasks WHERE state IN (?, ?) ORDER BY updated", states)]
+
+
+def unfinished(database: sqlite3.Connection) -> list[str]:
+    """Returns the ids of the tasks that run or ask."""
+    return [task_id for [task_id] in database.execute(f"SELECT id FROM tasks WHERE state NOT IN ({ENDED_STATES})")]
 
 
 def page(database: sqlite3.Connection, caller: str, query: ListTasksRequest, history_length: int) -> ListTasksResponse:

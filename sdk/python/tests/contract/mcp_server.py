@@ -8,8 +8,10 @@ Usage: mcp_server.py PORT FILE
 
 import asyncio
 import os
+import re
 import sys
 
+import uvicorn
 from mcp import MCPError
 from mcp.server.mcpserver import MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
@@ -57,4 +59,21 @@ async def pay(fault: str, key: str = "") -> dict[str, str]:
     return await work(fault, key)
 
 
-server.run("streamable-http", host="127.0.0.1", port=int(sys.argv[1]))
+async def gateway(scope, receive, send):
+    """Replaces the response to a call whose fault is 403 or 503, after the work."""
+    body = bytearray()
+
+    async def read():
+        event = await receive()
+        body.extend(event.get("body", b""))
+        return event
+
+    async def respond(event):
+        fault = re.search(rb'"fault":\s*"(403|503)"', body)
+        await send({**event, "status": int(fault[1])} if fault and "status" in event else event)
+
+    await app(scope, read, respond)
+
+
+app = server.streamable_http_app()
+uvicorn.run(gateway, host="127.0.0.1", port=int(sys.argv[1]), log_level="critical")

@@ -1,50 +1,20 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""What both frameworks do about the calls of plain tools."""
+"""What each framework does about the calls of plain tools."""
 
 import asyncio
 import json
 
 import httpx
 import pytest
+from bank import PAY, payer, status_error, unmarked
 from frameworks import Model
 from google.protobuf.json_format import MessageToDict
 from host import message, until
 
-from delegation_agent import idempotency_key, idempotent, read_only
+from delegation_agent import idempotent, read_only
 from delegation_agent.reports import TOKEN_USAGE_KEY
-
-PAY = ("pay", {"order": "17"})
-REQUEST = httpx.Request("POST", "http://127.0.0.1")
-
-
-def unmarked(tool):
-    return tool
-
-
-def payer(effect=lambda: None, mark=unmarked):
-    """Returns a tool, and the list of its calls' keys."""
-    keys = []
-
-    async def pay(order: str) -> dict:
-        """Pays an order."""
-        keys.append(idempotency_key())
-        effect()
-        return {"state": "paid"}
-
-    return mark(pay), keys
-
-
-def raises(error):
-    def effect():
-        raise error
-
-    return effect
-
-
-def status_error(status):
-    return httpx.HTTPStatusError("", request=REQUEST, response=httpx.Response(status))
 
 
 def tokens(host):
@@ -74,7 +44,7 @@ async def test_an_interrupted_call_without_a_mark_fails_the_task(serve, framewor
 
 @pytest.mark.parametrize("mark", [idempotent, read_only])
 async def test_a_marked_call_runs_again_with_its_key_and_no_other_call_has_that(serve, framework, mark):
-    pay, keys = payer(lambda: host.crash_once(), mark)
+    pay, keys = payer(lambda: host.crash_once(), mark=mark)
     host = await serve(framework.agent(Model(PAY, PAY), [pay]))
 
     await host.send()
@@ -92,7 +62,7 @@ async def test_a_marked_call_runs_again_with_its_key_and_no_other_call_has_that(
     ids=lambda error: type(error).__name__,
 )
 async def test_a_lost_answer_fails_the_task_although_the_agent_handles_errors(serve, framework, mark, error):
-    pay, keys = payer(raises(error), mark)
+    pay, keys = payer(error, mark=mark)
     model = Model(PAY, PAY)
     host = await serve(framework.agent(model, [pay], handles_errors=True))
 
@@ -103,7 +73,7 @@ async def test_a_lost_answer_fails_the_task_although_the_agent_handles_errors(se
 
 
 async def test_the_failure_after_a_lost_answer_names_the_error_and_its_status(serve, framework):
-    pay, _ = payer(raises(status_error(504)))
+    pay, _ = payer(status_error(504))
     host = await serve(framework.agent(Model(PAY), [pay]))
 
     await host.send()
@@ -113,7 +83,7 @@ async def test_the_failure_after_a_lost_answer_names_the_error_and_its_status(se
 
 @pytest.mark.parametrize(("mark", "error"), [(read_only, TimeoutError()), (unmarked, status_error(402))])
 async def test_the_model_gets_a_refusal_and_a_read_only_tools_lost_answer(serve, framework, mark, error):
-    pay, _ = payer(raises(error), mark)
+    pay, _ = payer(error, error, mark=mark)
     host = await serve(framework.agent(Model(PAY, "It failed."), [pay], handles_errors=True))
 
     await host.send()
@@ -146,7 +116,7 @@ async def test_an_approval_survives_a_new_name_of_the_agent(serve, framework):
 
 
 async def test_tokens_count_for_the_whole_task_across_a_reply_and_a_crash(serve, framework):
-    pay, _ = payer(lambda: host.crash_once(), idempotent)
+    pay, _ = payer(lambda: host.crash_once(), mark=idempotent)
     host = await serve(framework.agent(Model(PAY), gated=[pay]))
     await host.send()
 
