@@ -155,6 +155,18 @@ test-library: ## Run the tests of pkg/idempotency with the oldest dependencies t
 test-python: $(SDK_VENV)/pyvenv.cfg ## Run the tests of the Python package. PYTEST_FLAGS are added to pytest.
 	cd sdk/python && $(abspath $(SDK_VENV))/bin/pytest --numprocesses=auto -p no:cacheprovider $(PYTEST_FLAGS)
 
+# This copy of the package has no upper bounds, and its environment is resolved anew each time.
+LATEST := $(BIN)/latest
+
+.PHONY: test-python-latest
+test-python-latest: $(TOOLS)/uv $(BIN)/conda-forge-python/bin/python3 ## Run the tests of the Python package with the newest release of each dependency, whatever the pins say.
+	rm -rf $(LATEST) && mkdir -p $(LATEST)/sdk && cp -R sdk/python $(LATEST)/sdk
+	sed 's/~=/>=/' sdk/python/pyproject.toml >$(LATEST)/sdk/python/pyproject.toml
+	$(TOOLS)/uv venv --quiet --python $(PYTHON_DIR)/bin/python3 $(LATEST)/venv
+	$(TOOLS)/uv --directory $(LATEST) pip install --quiet --upgrade --python venv --requirements sdk/python/requirements.in
+	$(TOOLS)/uv pip freeze --quiet --python $(LATEST)/venv | grep -E '^(a2a|google-adk|lang|mcp|fastmcp)'
+	cd sdk/python && $(abspath $(LATEST))/venv/bin/pytest --numprocesses=auto -p no:cacheprovider $(PYTEST_FLAGS)
+
 .PHONY: test-notifier
 test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, which is a module of its own.
 	go -C cmd/notifier test -vet=off -count=1 $(TEST_FLAGS) .
@@ -205,8 +217,16 @@ UPGRADE_FROM ?= $(if $(filter true,$(CI)),$(lastword $(FORMATS)),$(FORMATS))
 $(BIN)/formats/%/manager:
 	$(FEWER_COLLECTIONS) hack/build-format.sh $* $(@D)
 
+# This has the Python package of format 5 with its own frameworks, on which the examples of earlier formats run too.
+FORMAT_VENV := $(BIN)/venvs/formats/a9bee494
+
+$(BIN)/venvs/formats/%/pyvenv.cfg: | $(TOOLS)/uv $(BIN)/conda-forge-python/bin/python3
+	$(TOOLS)/uv venv --quiet --clear --python $(PYTHON_DIR)/bin/python3 $(@D)
+	git archive $* sdk/python | tar -x -C $(@D)
+	$(TOOLS)/uv --directory $(@D) pip sync --quiet --python . sdk/python/requirements.txt
+
 .PHONY: build-formats
-build-formats: $(UPGRADE_FROM:%=$(BIN)/formats/%/manager)
+build-formats: $(UPGRADE_FROM:%=$(BIN)/formats/%/manager) $(FORMAT_VENV)/pyvenv.cfg
 
 .PHONY: test-upgrade
 test-upgrade: control-plane build $(HELM) $(SDK_VENV)/pyvenv.cfg build-formats ## Run jobs with the commits of UPGRADE_FROM, upgrade as the docs say, and check that nothing is lost.

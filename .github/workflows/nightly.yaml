@@ -1,4 +1,5 @@
-# These targets can find something new without a commit: the simulations get new seeds, and audit new advisories.
+# These targets can find something new without a commit: the simulations get new seeds, audit new advisories,
+# and the Python package new releases of its frameworks.
 name: Nightly
 on:
   schedule:
@@ -14,6 +15,7 @@ jobs:
         target:
         - test-simulation
         - audit
+        - test-python-latest
     uses: ./.github/workflows/make.yaml
     with:
       target: ${{ matrix.target }}

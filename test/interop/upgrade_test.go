@@ -5,6 +5,7 @@ package interop
 
 import (
 	"flag"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -17,8 +18,12 @@ import (
 
 var upgradeFrom = flag.String("upgrade-from", "", "upgrade the Python examples of these space-separated commits")
 
-// packageDirectory has an environment with both frameworks, and with all that earlier examples need.
-const packageDirectory = "sdk/python"
+// Each of these has an environment with both frameworks. The earlier one also has all that the examples before the
+// package need.
+const (
+	packageDirectory        = "sdk/python"
+	earlierPackageDirectory = "formats/a9bee494"
+)
 
 // TestUpgradeOfPythonAgents has the examples of earlier commits leave an open question and an open call in their files.
 // Today's examples take those over.
@@ -33,6 +38,20 @@ func TestUpgradeOfPythonAgents(t *testing.T) {
 		for _, f := range []*framework{adkExample, langGraphExample} {
 			program := filepath.Join(examples, f.directory, f.program)
 
+			if !usesPackage(t, program) {
+				t.Run(commit+"/"+f.name()+"/an open question is answered, and a running task fails in doubt", func(t *testing.T) {
+					s := leaveOpenWork(t, f, program)
+
+					s.startAgent(s.program())
+
+					d := s.AwaitPhase("interrupted", v1alpha1.PhaseFailed)
+					assert.Contains(t, "message", harness.Ready(d).Message, "was running when the agent was upgraded")
+					assert.Same(t, "whether a retry needs force", d.Status.RetryNeedsForce, true)
+					s.expectAnswered()
+				})
+				continue
+			}
+
 			t.Run(commit+"/"+f.name()+"/an open question is answered, and a call without a mark isn't repeated", func(t *testing.T) {
 				s := leaveOpenWork(t, f, program)
 
@@ -41,11 +60,7 @@ func TestUpgradeOfPythonAgents(t *testing.T) {
 				d := s.AwaitPhase("interrupted", v1alpha1.PhaseFailed)
 				assert.Contains(t, "message", harness.Ready(d).Message, "a call of ship, which isn't marked")
 				assert.Equal(t, "tools", d.Status.Tools, []v1alpha1.ToolStatus{{Name: "ship", InDoubt: 1}})
-
-				s.reply("sofa", "reject")
-				s.AwaitPhase("settle", v1alpha1.PhaseCompleted)
-				assert.Same(t, "ship calls", s.shop.callsTo(shipLampPath), 2)
-				assert.Same(t, "refund calls", s.shop.callsTo(refundDeskPath), 1)
+				s.expectAnswered()
 			})
 
 			t.Run(commit+"/"+f.name()+"/a marked call runs again", func(t *testing.T) {
@@ -62,7 +77,7 @@ func TestUpgradeOfPythonAgents(t *testing.T) {
 		t.Run(commit+"/python/an open question is answered", func(t *testing.T) {
 			s := newSettlement(t, plainExample)
 			database := "DATABASE=" + filepath.Join(s.dataDirectory, "shop.db")
-			s.environment = packageDirectory
+			s.environment = earlierPackageDirectory
 			s.startAgent(filepath.Join(examples, pythonExampleDirectory, "agent.py"), database)
 			s.StartManager()
 			s.Create(s.RemoteAgent("http://" + s.address).Build())
@@ -70,6 +85,7 @@ func TestUpgradeOfPythonAgents(t *testing.T) {
 			s.awaitQuestion(1)
 
 			s.agent.Kill()
+			s.environment = packageDirectory
 			s.startAgent(s.program(), database)
 			s.reply("17", "approve")
 
@@ -85,7 +101,7 @@ func leaveOpenWork(t *testing.T, f *framework, program string) *settlement {
 	t.Helper()
 
 	s := newSettlement(t, f)
-	s.environment = packageDirectory
+	s.environment = earlierPackageDirectory
 	s.start(program)
 	s.reply("desk", "approve")
 	s.awaitQuestion(2)
@@ -96,7 +112,27 @@ func leaveOpenWork(t *testing.T, f *framework, program string) *settlement {
 	s.awaitMoment("the second shipment", func() bool { return s.shop.callsTo(shipLampPath) == 2 })
 
 	s.agent.Kill()
+	s.environment = packageDirectory
 	return s
+}
+
+// expectAnswered requires that the open question of leaveOpenWork can be answered, and that nothing has run twice.
+func (s *settlement) expectAnswered() {
+	s.t.Helper()
+
+	s.reply("sofa", "reject")
+
+	s.AwaitPhase("settle", v1alpha1.PhaseCompleted)
+	assert.Same(s.t, "ship calls", s.shop.callsTo(shipLampPath), 2)
+	assert.Same(s.t, "refund calls", s.shop.callsTo(refundDeskPath), 1)
+}
+
+func usesPackage(t *testing.T, program string) bool {
+	t.Helper()
+
+	source, err := os.ReadFile(program)
+	must(t, err)
+	return strings.Contains(string(source), "delegation_agent")
 }
 
 // checkOutExamples returns a directory that has the folder examples of a commit.
