@@ -5,7 +5,10 @@ export CGO_ENABLED := 0
 # released is optimized as usual.
 export OPTIMIZE ?= $(if $(filter audit bench% release,$(MAKECMDGOALS)),true,false)
 ifneq ($(OPTIMIZE),true)
-export GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -ldflags=-w
+# The standard library keeps its inlining, so other packages are selected by their top-level domain. In Go 1.27 the
+# pattern std misses packages that only tests import, and go test would compile everything above them a second time.
+NO_INLINING := $(foreach domain,com dev in io org xyz,'-gcflags=....$(domain)/...=-dwarf=false -l')
+export GOFLAGS := $(shell go env GOFLAGS) -gcflags=all=-dwarf=false $(NO_INLINING) -ldflags=-w
 endif
 # The linter's cache holds absolute paths. Shared between two clones, it reports the other one's files.
 export GOLANGCI_LINT_CACHE := $(CURDIR)/bin/lint-cache
