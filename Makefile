@@ -8,7 +8,8 @@ ifneq ($(OPTIMIZE),true)
 # The standard library keeps its inlining, so other packages are selected by their top-level domain. In Go 1.27 the
 # pattern std misses packages that only tests import, and go test would compile everything above them a second time.
 NO_INLINING := $(foreach domain,com dev in io org xyz,'-gcflags=....$(domain)/...=-dwarf=false -l')
-export GOFLAGS := $(shell go env GOFLAGS) -gcflags=all=-dwarf=false $(NO_INLINING) -ldflags=-w
+# With -trimpath, all clones share the build cache, including those of CI and of hack/build-format.sh.
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(NO_INLINING) -ldflags=-w
 endif
 # The linter's cache holds absolute paths. Shared between two clones, it reports the other one's files.
 export GOLANGCI_LINT_CACHE := $(CURDIR)/bin/lint-cache
