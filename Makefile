@@ -11,8 +11,6 @@ NO_INLINING := $(foreach domain,com dev in io org xyz,'-gcflags=....$(domain)/..
 # With -trimpath, all clones share the build cache, including those of CI and of hack/build-format.sh.
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(NO_INLINING) -ldflags=-w
 endif
-# The linter's cache holds absolute paths. Shared between two clones, it reports the other one's files.
-export GOLANGCI_LINT_CACHE := $(CURDIR)/bin/lint-cache
 
 SHELL := /usr/bin/env bash
 .SHELLFLAGS := -euo pipefail -c
