@@ -11,11 +11,18 @@ page=docs/contributing/development.md
 version=$(bin/k8s/kube-apiserver --version | grep -oE '1\.[0-9]+' | head -1)
 grep -q "^| $version |" $page || echo "$page has no row for Kubernetes $version: add one to record the results"
 
+log=$(mktemp)
+trap 'rm -f "$log"' EXIT
+
+# One command runs the suites side by side, as make test does, so that one computes while another waits.
+# With CI=true a test that lacks a program fails instead of being skipped.
 status=0
+CI=true go test -vet=off -count=1 -timeout=30m "${@/#/./test/integration/}" | tee "$log" || status=1
+
 for suite; do
-	result=passed
-	# With CI=true a test that lacks a program fails instead of being skipped.
-	CI=true go test -vet=off -count=1 -timeout=30m "./test/integration/$suite" || { result=failed; status=1; }
+	result=failed
+	if grep -q "^ok .*/test/integration/${suite}[[:space:]]" "$log"; then result=passed; fi
+
 	text=$(awk -F '|' -v OFS='|' -v row="| $version |" -v suite=" $suite " -v result=" $result " '
 		$2 == " Kubernetes " { for (i = 3; i < NF; i++) if ($i == suite) column = i }
 		column && index($0, row) == 1 { $column = result }
