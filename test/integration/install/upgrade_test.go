@@ -43,12 +43,14 @@ func testUpgrade(t *testing.T, commit string) {
 	op := installOperator(t, earlier)
 	upgraded := op.newTeam()
 	op.start(earlier)
-	storedSchedule := upgraded.runSchedule()
+	upgraded.createSchedule() // first, because its run may be more than a minute away
+	upgraded.beginLastingStories(all)
+	storedSchedule := upgraded.awaitScheduledRun()
 	hasSummaries := op.hasField("resultsOf")
 	if hasSummaries {
 		upgraded.beginSummaries()
 	}
-	upgraded.playUntilCrash(all)
+	upgraded.crashDuringBriefStories(all)
 	upgraded.shell(readCommands(t, "docs/operate/backup.md", "Back up a namespace")[0])
 	stored := upgraded.Delegations()
 
@@ -58,7 +60,8 @@ func testUpgrade(t *testing.T, commit string) {
 	upgraded.shell(readSubsection(t, "CHANGELOG.md", "#### Add notAfter to tracked jobs"))
 
 	twin := op.newTeam()
-	twin.playUntilCrash(all)
+	twin.beginLastingStories(all)
+	twin.crashDuringBriefStories(all)
 	twin.play("while down", all, func(s story) []step { return s.whileDown })
 	op.start(current)
 

@@ -121,6 +121,8 @@ type team struct {
 	proxy     *harness.DedupProxy
 	proxyArgs []string
 
+	// begun has the outcome of each story that has reached its state before the upgrade, by name.
+	begun          sync.Map
 	outcomeAtCrash map[string]outcome
 	ledgerAtCrash  map[string]ledgerEntry
 }
@@ -181,8 +183,8 @@ func (team *team) shell(commands string) {
 	runShell(team.op.t, team.dir, commands, "KUBECONFIG="+team.Kubeconfig())
 }
 
-// runSchedule creates a schedule, and returns it after its only run of the year.
-func (team *team) runSchedule() *v1alpha1.DelegationSchedule {
+// createSchedule creates a schedule whose only run of the year is due soon.
+func (team *team) createSchedule() {
 	cron, _ := harness.OnceSoon()
 	team.apply(`apiVersion: a2a.delegation.dev/v1alpha1
 kind: DelegationSchedule
@@ -194,34 +196,40 @@ spec:
       agentRef: {name: blind}
       message: {parts: [{text: nightly pay}]}
       ` + repeatable)
+}
 
+// awaitScheduledRun returns the schedule once its run has finished.
+func (team *team) awaitScheduledRun() *v1alpha1.DelegationSchedule {
 	return team.AwaitSchedule("nightly", "to have run", func(*v1alpha1.DelegationSchedule) bool {
 		runs := team.Runs()["nightly"]
 		return len(runs) > 0 && runs[0].Status.Phase.Finished()
 	})
 }
 
-// playUntilCrash brings each story to its state before the upgrade, and kills the manager.
-func (team *team) playUntilCrash(stories []story) {
-	var outcomes sync.Map
-	begin := func(p *player) {
-		p.writeManifest()
-		applied(p)
-		p.take(p.before)
-		outcomes.Store(p.name, p.outcome)
-	}
-
+// beginLastingStories brings each story that isn't brief to its state before the upgrade.
+func (team *team) beginLastingStories(stories []story) {
 	team.each("before", slices.DeleteFunc(slices.Clone(stories), func(s story) bool { return s.isBrief }), begin)
+}
+
+// crashDuringBriefStories brings the brief stories to their state before the upgrade, and kills the manager.
+func (team *team) crashDuringBriefStories(stories []story) {
 	team.each("just before", slices.DeleteFunc(slices.Clone(stories), func(s story) bool { return !s.isBrief }), begin)
 	team.op.manager.Kill()
 	close(team.payer.holding)
 
 	team.outcomeAtCrash = map[string]outcome{}
 	team.ledgerAtCrash = map[string]ledgerEntry{}
-	for name, value := range outcomes.Range {
+	for name, value := range team.begun.Range {
 		team.outcomeAtCrash[name.(string)] = value.(outcome)
 		team.ledgerAtCrash[name.(string)] = team.payer.entry(name.(string))
 	}
+}
+
+func begin(p *player) {
+	p.writeManifest()
+	applied(p)
+	p.take(p.before)
+	p.begun.Store(p.name, p.outcome)
 }
 
 // loseAllObjects empties the namespace, as the loss of the cluster does. No manager may run.
