@@ -47,6 +47,7 @@ func TestUpgradeOfPythonAgents(t *testing.T) {
 					d := s.AwaitPhase("interrupted", v1alpha1.PhaseFailed)
 					assert.Contains(t, "message", harness.Ready(d).Message, "was running when the agent was upgraded")
 					assert.Same(t, "whether a retry needs force", d.Status.RetryNeedsForce, true)
+					assert.Same(t, "the last call in doubt", d.Status.Tools[len(d.Status.Tools)-1].Name, "unrecorded-work")
 					s.expectAnswered()
 				})
 				continue

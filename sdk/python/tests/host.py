@@ -161,9 +161,17 @@ class Host:
         async def has_settled():
             if self._needs_restart.is_set():
                 await self.restart()
+
+            # A poll takes as long as a step, so polls during a run would make the tests half as fast.
+            if any(run and not run.has_ended and run.task.id == self.task.id for run in self._runs):
+                return False
             return is_settled((await self.poll()).status) and not self._needs_restart.is_set()
 
         await until(has_settled)
+
+    @property
+    def _runs(self):
+        return self.app.state.supervisor._runs.values()
 
     @property
     def state(self):

@@ -83,6 +83,19 @@ async def test_a_lost_response_counts_although_a_google_tool_handles_it(serve):
     assert len(keys) == 1
 
 
+async def test_a_call_has_failed_if_a_callback_makes_an_error_of_its_result(serve):
+    pay, keys = payer("The bank is silent.")
+    shop = agent(
+        "shop", PAY, PAY, "Done.", tools=[pay], after_tool_callback=read_only(lambda **_: {"error": "timeout"})
+    )
+    host = await serve(serving(shop))
+
+    await host.send()
+
+    host.assert_failed("would repeat a call of pay")
+    assert len(keys) == 1
+
+
 async def test_a_tools_own_callback_is_no_work_inside_its_call(serve):
     pay, _ = payer({"error": "There is no such order."})
     shop = agent("shop", PAY, "It has failed.", tools=[pay], before_tool_callback=lambda **_: None)

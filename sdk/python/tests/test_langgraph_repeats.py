@@ -209,7 +209,7 @@ async def test_a_node_that_no_longer_asks_is_in_doubt_and_nothing_follows_it(ser
     await host.answer(True)
 
     host.assert_failed("It has run the node review without it")
-    assert (len(keys), host.in_doubt) == (1, ["node review"])
+    assert (len(keys), host.in_doubt) == (1, ["node:review"])
 
 
 async def test_a_read_only_node_gets_its_no_after_a_restart(serve):

@@ -250,7 +250,7 @@ async def test_format_5_opens_and_fails_only_what_an_example_has_left_running(se
     await host.settle()
 
     assert host.state == ending
-    assert ("unrecorded work" in host.in_doubt) == (ending == "FAILED")
+    assert ("unrecorded-work" in host.in_doubt) == (ending == "FAILED")
 
 
 async def test_a_resumed_task_keeps_its_caller_and_its_requests_metadata(serve):

@@ -11,6 +11,7 @@
 
 import hashlib
 import json
+import logging
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
@@ -22,6 +23,8 @@ from .run import Run, current_run
 from .steps import Step, call_title, current_step, enclosing_steps
 from .storage import attempts
 from .storage.attempts import FailedCall
+
+logger = logging.getLogger(__name__)
 
 
 def idempotency_key() -> str:
@@ -120,6 +123,8 @@ def note_error(run: Run, step: Step, error: BaseException) -> None:
     if step.lost_by is None and is_lost_answer(error):
         step.lost_by = error
     if step.doubt:
+        if not (run.failure or run.has_ended):  # a handler may keep the error from the log
+            logger.error("Task %s has lost a response in %s", run.task.id, step.title, exc_info=error)
         run.fail_later(step.doubt, in_doubt=[step.title])
 
     cause = ": " + describe_error(error).removesuffix(".")

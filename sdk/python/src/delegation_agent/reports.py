@@ -4,6 +4,7 @@
 """The parts and keys by which a task tells a client what it has done. docs/extension.md defines them."""
 
 import json
+import re
 import uuid
 from typing import Any
 
@@ -41,8 +42,12 @@ def unsent_part(call_id: str, name: str, cause: str) -> Part:
     return part
 
 
-def doubt_part(name: str) -> Part:
-    """Returns a call that never gets a result. It stands for work that may be done, and that no call shows."""
+def doubt_part(title: str) -> Part:
+    """Returns a call that never gets a result. It stands for work that may be done, and that no call shows.
+
+    The operator lists only plain names, so "the node pay" becomes "node:pay".
+    """
+    name = re.sub(r"[^\w.:/-]", "-", title.removeprefix("the ").replace(" ", ":", 1), flags=re.ASCII)[:128]
     return call_part({"id": "", "name": name}, read_only=False)
 
 

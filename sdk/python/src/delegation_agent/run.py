@@ -138,7 +138,7 @@ class Run(EventQueue):
             self._in_doubt |= titles
             self._progress = replace(self._progress, failure=self.failure or cause)
             if not self.has_ended:
-                self.stored = self.report([doubt_part(title.removeprefix("the ")) for title in sorted(titles)])
+                self.stored = self.report([doubt_part(title) for title in sorted(titles)])
 
     def fail(self, cause: str, *, in_doubt: Iterable[str] = ()) -> NoReturn:
         self.fail_later(cause, in_doubt=in_doubt)

@@ -112,18 +112,18 @@ TABLE = {
         frameworks_own_handler, status_error(404), [REWORDED], runs=2, keys=2
     ),
     "a node's lost response is in doubt": Row(
-        node, TimeoutError(), fails_with="no answer in the node transfer", in_doubt=["node transfer"]
+        node, TimeoutError(), fails_with="no answer in the node transfer", in_doubt=["node:transfer"]
     ),
     "a node's own bug isn't in doubt": Row(node, KeyError(), fails_with="KeyError"),
     "an unmarked node isn't retried": Row(
         retried_node,
         status_error(429),
         fails_with="would repeat the node transfer. If it is",
-        in_doubt=["node transfer"],
+        in_doubt=["node:transfer"],
     ),
     "an idempotent node is retried with its key": Row(retried_node, TimeoutError(), mark=idempotent, runs=2),
     "a retry of what is around an unmarked node doesn't repeat it": Row(
-        retried_inner_flow, status_error(429), fails_with="would repeat the node transfer", in_doubt=["node transfer"]
+        retried_inner_flow, status_error(429), fails_with="would repeat the node transfer", in_doubt=["node:transfer"]
     ),
     "an agent isn't retried after its payment": Row(
         retried_agents_model, PAID, fails_with="would repeat a call of pay"
@@ -239,7 +239,7 @@ async def test_an_interrupted_node_is_in_doubt(serve, framework):
     await host.send()
 
     host.assert_failed("restarted during the node transfer")
-    assert (len(keys), host.in_doubt) == (1, ["node transfer"])
+    assert (len(keys), host.in_doubt) == (1, ["node:transfer"])
 
 
 @pytest.mark.parametrize(

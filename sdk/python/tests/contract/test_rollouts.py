@@ -167,7 +167,7 @@ async def test_a_restored_task_fails_in_doubt(serve, framework, tmp_path, gated)
     await restored.poll()
 
     restored.assert_failed("restored from a backup")
-    assert (keys, restored.in_doubt[-1]) == ([], "unrecorded work")
+    assert (keys, restored.in_doubt[-1]) == ([], "unrecorded-work")
 
 
 async def test_a_task_that_begins_after_a_restore_survives_a_restart(serve, framework, tmp_path):

@@ -30,8 +30,9 @@ from wrapt import when_imported
 
 from ..marks import Mark, mark_of
 from ..outages import when_reachable
+from ..outcomes import shows_failure
 from ..patches import original, patch
-from ..repeats import note_error
+from ..repeats import note_error, note_result
 from ..running import enclosing, pause, recorded
 from ..steps import Step, current_step
 from .attempt import Attempt, current_attempt, outer_step_id
@@ -75,6 +76,10 @@ async def _call_tool(
 
         actions = call.tool_context.actions
         step.has_asked = bool(actions.requested_tool_confirmations or actions.requested_auth_configs)
+
+        # A callback can make an error of the result that CallWatcher has seen.
+        for response in result.get_function_responses() if result else []:
+            note_result(attempt.run, step, shows_failure=shows_failure(response.response))
         return result
 
 

@@ -98,9 +98,8 @@ class CallWatcher(BasePlugin):
         except TaskError as error:
             # A hidden call has no report yet, and its id may be that of an earlier attempt, which has run.
             if not call_id:
-                await wait(
-                    attempt.run.report([unsent_part(tool_context.function_call_id or "", tool.name, str(error))])
-                )
+                withdrawal = unsent_part(tool_context.function_call_id or "", tool.name, str(error))
+                await wait(attempt.run.report([withdrawal]))
             raise
 
         if call_id:

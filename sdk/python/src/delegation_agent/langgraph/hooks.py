@@ -57,9 +57,9 @@ async def _call_tool(
             record = CallRecord(log, call, step, arguments)
             await record.renew()
 
-            if _is_mcp_tool(tool):  # it has no result but the server's, or an error
+            if _is_mcp_tool(tool):
                 purpose = f"reach the MCP server for {step.title}"
-                output = await when_reachable(log.run, purpose, attempt, is_error=lambda _: True, record=record)
+                output = await when_reachable(log.run, purpose, attempt, record=record)
             else:
                 output = await attempt()
 
@@ -135,11 +135,17 @@ def _start_graph(start: Callable[..., Any], loop: PregelLoop, *args: Any, **opti
 
 @patch(base, "_handle_tool_error")
 def _handle_tool_error(handle: Callable[..., Any], error: ToolException, **options: Any) -> Any:
-    """With handle_tool_error, no callback gets the exception. The response to an MCP call is judged elsewhere."""
+    """With handle_tool_error, no callback gets the exception."""
     log = current_log.get(None)
     call = current_step.get()
-    if log and call and not current_exchange.get():
+    exchange = current_exchange.get()
+
+    # An MCP tool's error has a cause unless the server has sent it. mcp_calls.py judges one for a call that has left.
+    if exchange and not exchange.arrivals and error.__cause__:
+        raise error
+    if log and call and not exchange:
         note_error(log.run, call, error)
+
     return handle(error, **options)
 
 

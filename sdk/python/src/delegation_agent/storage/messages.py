@@ -88,9 +88,7 @@ def _start_task(database: sqlite3.Connection, caller: str, message: Message) -> 
         if earlier is None or earlier.caller != caller:
             raise InvalidParamsError("The agent no longer has the task that the message refers to. Create a new job.")
     if owner is not None and not conversations.has_tasks(database, message.context_id):
-        raise InvalidParamsError(
-            "contextId: the agent has deleted this conversation for its age. Use another contextId."
-        )
+        raise InvalidParamsError("The conversation has expired. Use another contextId.")
 
     task = Task(id=str(uuid.uuid4()), context_id=message.context_id or str(uuid.uuid4()))
     update = tasks.status_update(task, TaskState.TASK_STATE_SUBMITTED)

@@ -116,7 +116,7 @@ def apply(database: sqlite3.Connection, update: Update, progress: Progress | Non
 def fail_in_doubt(database: sqlite3.Connection, task_id: str, cause: str) -> None:
     """Fails a task that may have done more than its history shows. An open call keeps its job from being retried."""
     head = require_unfinished(database, task_id).head
-    doubt = agent_message(head, [doubt_part("unrecorded work")])
+    doubt = agent_message(head, [doubt_part("unrecorded-work")])
 
     apply(database, status_update(head, TaskState.TASK_STATE_WORKING, doubt))
     apply(database, status_update(head, TaskState.TASK_STATE_FAILED, agent_message(head, [Part(text=cause)])))
