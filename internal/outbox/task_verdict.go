@@ -20,8 +20,8 @@ import (
 //	completes             meets spec.expect                               ExpectationMet
 //	completes             doesn't, after a rejection, and proves no call  ApprovalRejected
 //	completes             doesn't                                         ExpectationNotMet
-//	fails                 proves no work                                  NoCall, which permits spec.retry
-//	fails                 may have worked, or a tool is expected          FailedAfterWork
+//	fails                 proves no work, and has no rejection            NoCall, which permits spec.retry
+//	fails                 has a rejection, or may have worked             FailedAfterWork
 //	expires its question  proves no work                                  NoCall
 //
 // task_verdict_default.go judges a completed task if the job has no spec.expect.
@@ -62,9 +62,14 @@ func (dec jobDecision) judgeFailure(draft *statusDraft, evidence *Evidence) v1al
 	hasUnrepeatableCalls := hasCalls && !dec.spec.SafeToRepeat
 	mayHaveWorked := hasUnrepeatableCalls || dec.expectsTools() || dec.inheritsWork(draft)
 	needsCheck := mayHaveWorked || verdict.AfterRejection
+	hasNoWork := dec.provesNoWork(draft, evidence)
 
 	switch {
-	case dec.provesNoWork(draft, evidence) && (draft.hasFailed() || dec.hasQuestionTimedOut()):
+	case hasNoWork && verdict.AfterRejection && draft.hasFailed():
+		// The task may have failed because the agent no longer asks. A retry would then do what was rejected.
+		verdict.Outcome = v1alpha1.VerdictFailedAfterWork
+		verdict.Message = "a request was rejected"
+	case hasNoWork && (draft.hasFailed() || dec.hasQuestionTimedOut()):
 		verdict.Outcome = v1alpha1.VerdictNoCall
 	case needsCheck && draft.hasFailed():
 		verdict.Outcome = v1alpha1.VerdictFailedAfterWork

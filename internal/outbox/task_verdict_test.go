@@ -107,6 +107,15 @@ func TestATaskThatFails(t *testing.T) {
 			wantReason:  v1alpha1.ReasonFailedAfterWork,
 			wantMessage: []string{"pay may have run", "rejected by reply no"},
 		},
+		"after a rejection needs force although it has called nothing": {
+			given: func(w *world) {
+				w.RejectExpecting("pay")
+				w.PollEnd(v1alpha1.TaskStateFailed, wholeHistory())
+			},
+			wantPhase:   v1alpha1.PhaseFailed,
+			wantReason:  v1alpha1.ReasonFailedAfterWork,
+			wantMessage: []string{"a request was rejected", "rejected by reply no"},
+		},
 		"after a call without a result isn't retried": {
 			given: func(w *world) {
 				w.RunExpecting("pay")

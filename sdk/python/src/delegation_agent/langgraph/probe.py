@@ -6,7 +6,7 @@
 import asyncio
 from typing import Any
 
-from langchain.agents import create_agent
+from langchain.agents.factory import create_agent
 from langchain.agents.middleware import AgentMiddleware, ModelRetryMiddleware, ToolRetryMiddleware
 from langchain_core.language_models import GenericFakeChatModel
 from langchain_core.messages import AIMessage
