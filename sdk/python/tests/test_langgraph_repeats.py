@@ -74,6 +74,18 @@ async def test_a_nodes_error_handler_replaces_the_retry_unless_a_response_is_los
     assert (host.state, len(keys)) == (ending, 1), host.text
 
 
+async def test_a_node_with_retries_asks_again_if_a_reply_doesnt_fit(serve):
+    amounts = []
+    ask = ("ask", lambda _state: amounts.append(interrupt("How much?", response_schema=int)))
+    host = await serve(LangGraph.flow(ask, retries=True))
+    await host.send()
+
+    await host.answer("a lot")
+    await host.answer(40)
+
+    assert (host.state, amounts) == ("COMPLETED", [40]), host.text
+
+
 async def test_a_subgraph_isnt_retried_with_new_keys(serve):
     pay, keys = payer(status_error(429))
     host = await serve(LangGraph.flow(LangGraph.step("transfer", pay, idempotent), retries=True, nested=True))

@@ -6,6 +6,7 @@
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from a2a.types import Task
 from google.adk.agents.readonly_context import ReadonlyContext
 from google.adk.tools import BaseTool, ToolContext
 from google.adk.tools.mcp_tool import McpTool
@@ -37,11 +38,7 @@ async def run_tool(
 async def prepare_repeat(attempt: Attempt, step: Step, tool: BaseTool, call_id: str) -> None:
     """Makes the history true again before a call that an earlier process has left open runs."""
     run = attempt.run
-    if not run.is_resumed:
-        return
-
-    kinds = [kind for kind, report in tool_reports(run.task) if (report["id"], report["name"]) == (call_id, tool.name)]
-    if kinds[-1:] == [UNSENT_KEY] and step.id in attempt.unfinished:
+    if run.is_resumed and step.id in attempt.unfinished and _is_withdrawn(run.task, call_id, tool.name):
         await wait(run.report([call_part({"id": call_id, "name": tool.name}, read_only=step.mark.read_only)]))
     if step.id not in run.earlier_steps:
         return
@@ -85,6 +82,11 @@ def is_tool_node(context: ToolContext) -> bool:
 
 def error_of(result: Any) -> str:
     return str(result.get("error")) if isinstance(result, dict) else ""
+
+
+def _is_withdrawn(task: Task, call_id: str, name: str) -> bool:
+    kinds = [kind for kind, report in tool_reports(task) if (report.get("id"), report.get("name")) == (call_id, name)]
+    return kinds[-1:] == [UNSENT_KEY]
 
 
 def _is_mcp_error(result: Any) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from langchain.agents.middleware import ToolCallRequest
+from langgraph.errors import is_invalid_resume
 from langgraph.types import PregelExecutableTask, RetryPolicy
 
 from ..errors import MARK_IT
@@ -31,13 +32,16 @@ def without_repeats(
     the id of that exception.
     """
 
-    def would_repeat_work(error: Exception) -> bool:
+    def forbids_retry(error: Exception) -> bool:
+        if is_invalid_resume(error):  # the reply doesn't fit, so the node asks again
+            return True
+
         note_error(run, step, error)
         if step.id in run.spent_steps:
             refused.setdefault(id(error), step)
         return step.id in run.spent_steps or bool(run.failure)
 
-    return replace(node, retry_policy=[RetryPolicy(retry_on=would_repeat_work, max_attempts=1), *policies])
+    return replace(node, retry_policy=[RetryPolicy(retry_on=forbids_retry, max_attempts=1), *policies])
 
 
 def guard_middleware(node: PregelExecutableTask) -> None:
