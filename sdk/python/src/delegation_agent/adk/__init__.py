@@ -20,7 +20,7 @@ from ..storage.database import Database
 from . import probe
 from .adapter import AppAdapter
 from .storage import open_sessions
-from .toolset import TrustedMcpToolset
+lazy from .toolset import TrustedMcpToolset
 
 __all__ = ["TrustedMcpToolset", "create_app", "serve"]
 

@@ -9,7 +9,6 @@ from typing import Any
 from a2a.types import Task
 from google.adk.agents.readonly_context import ReadonlyContext
 from google.adk.tools import BaseTool, ToolContext
-from google.adk.tools.mcp_tool import McpTool
 
 from ..outages import UNREACHABLE, when_reachable
 from ..reports import UNSENT_KEY, call_part, tool_reports, unsent_part
@@ -18,6 +17,7 @@ from ..steps import Step
 from ..storage.gate import wait
 from .attempt import Attempt, outer_step_id
 from .declaration import only_directs_work
+from .mcp_tools import is_mcp_tool
 from .session import call_step_id, gated_name, held_call_id, open_calls
 
 # With these words, ADK 2.18 makes a result of an MCP tool's exception.
@@ -27,7 +27,7 @@ _MCP_ERRORS = ("MCP tool execution failed", "Unexpected error during MCP tool ex
 async def run_tool(
     attempt: Attempt, step: Step, tool: BaseTool, context: ToolContext, run: Callable[[], Awaitable[Any]]
 ) -> Any:
-    if not isinstance(tool, McpTool):
+    if not is_mcp_tool(tool):
         return await run()
 
     record = _Record(attempt, step, hidden_id(attempt, context) or context.function_call_id or "", tool.name)

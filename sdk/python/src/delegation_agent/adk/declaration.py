@@ -10,14 +10,13 @@ from google.adk.agents import LlmAgent, LoopAgent, ParallelAgent, SequentialAgen
 from google.adk.apps import App
 from google.adk.tools import BaseTool, FunctionTool, LongRunningFunctionTool
 from google.adk.tools.agent_tool import AgentTool
-from google.adk.tools.mcp_tool import McpToolset
 
-from .toolset import TrustedMcpToolset
+from .mcp_tools import is_plain_mcp_toolset
 
 AGENT_TYPES = (LlmAgent, SequentialAgent, ParallelAgent, LoopAgent)  # these have no code of their own
 
 _DIRECTIONS = ("transfer_to_agent", "exit_loop", "set_model_response", "finish_task")  # these have no side effect
-_REPORTED_TOOL_TYPES = (FunctionTool, LongRunningFunctionTool, McpToolset, TrustedMcpToolset)
+_REPORTED_TOOL_TYPES = (FunctionTool, LongRunningFunctionTool)
 
 
 def only_directs_work(tool: BaseTool) -> bool:
@@ -60,4 +59,4 @@ def _works_only_in_tools(agent: Any) -> bool:
 def _is_reported(tool: Any) -> bool:
     if isinstance(tool, AgentTool):
         return _works_only_in_tools(tool.agent)
-    return inspect.isroutine(tool) or type(tool) in _REPORTED_TOOL_TYPES
+    return inspect.isroutine(tool) or type(tool) in _REPORTED_TOOL_TYPES or is_plain_mcp_toolset(tool)

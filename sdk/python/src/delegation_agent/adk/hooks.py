@@ -21,12 +21,11 @@ from google.adk.flows.llm_flows.tools import _caller
 from google.adk.plugins import BasePlugin
 from google.adk.tools import BaseTool
 from google.adk.tools.base_toolset import BaseToolset
-from google.adk.tools.mcp_tool import McpToolset, mcp_session_manager
 from google.adk.utils._callback_pipeline import _invoke_callback
 from google.adk.workflow import BaseNode
 from google.adk.workflow._errors import NodeInterruptedError
-from mcp.shared.exceptions import SessionNotFoundError
 from wrapt import when_imported
+lazy from mcp.shared.exceptions import SessionNotFoundError
 
 from ..marks import Mark, mark_of
 from ..outages import when_reachable
@@ -38,7 +37,7 @@ from ..steps import Step, current_step
 from .attempt import Attempt, current_attempt, outer_step_id
 from .calls import prepare_repeat, run_tool, withdraw_approved_calls
 from .identity import agent_step, call_step, callback_step, node_step, scope_of_node
-from .toolset import describe_toolset
+from .mcp_tools import describe_toolset, is_mcp_toolset
 
 type Events = AsyncGenerator[Event]
 
@@ -119,7 +118,7 @@ async def _load_tools(
 
     purpose = f"load the tools of {describe_toolset(toolset)}"
     try:
-        tools = await (when_reachable(attempt.run, purpose, listing) if isinstance(toolset, McpToolset) else listing())
+        tools = await (when_reachable(attempt.run, purpose, listing) if is_mcp_toolset(toolset) else listing())
     except Exception:
         attempt.run.fail_later(f"The agent can't {purpose} (see the agent's log)")
         if readonly_context:
@@ -134,10 +133,12 @@ async def _load_tools(
     return tools
 
 
-@patch(mcp_session_manager, "_reports_session_terminated")
-def _is_session_gone(reports: Callable[[Exception], bool], error: Exception) -> bool:
-    """ADK 2.18 knows only the words of mcp 1.x. With mcp 2.4, it would keep a forgotten session forever."""
-    return isinstance(error, SessionNotFoundError) or reports(error)
+@when_imported("google.adk.tools.mcp_tool.mcp_session_manager")
+def _watch_mcp_sessions(module: ModuleType) -> None:
+    @patch(module, "_reports_session_terminated")
+    def is_session_gone(reports: Callable[[Exception], bool], error: Exception) -> bool:
+        """ADK 2.18 knows only the words of mcp 1.x. With mcp 2.4, it would keep a forgotten session forever."""
+        return isinstance(error, SessionNotFoundError) or reports(error)
 
 
 @when_imported("google.adk.tools.google_tool")

@@ -11,7 +11,7 @@ from google.adk.agents import BaseAgent, InvocationContext, LlmAgent
 from google.adk.apps import App
 from google.adk.models import BaseLlm, LlmRequest, LlmResponse
 from google.adk.sessions import InMemorySessionService
-from google.genai.types import ModelContent, Part, UserContent
+from google.genai.types import GenerateContentResponseUsageMetadata, ModelContent, Part, UserContent
 
 from ..run import Run
 from ..server.self_test import Witness
@@ -60,6 +60,7 @@ class _Model(BaseLlm):
         self, llm_request: LlmRequest, stream: bool = False
     ) -> AsyncGenerator[LlmResponse]:
         has_called = any(content.role == "model" for content in llm_request.contents)
-        yield LlmResponse(
-            content=ModelContent("Done." if has_called else Part.from_function_call(name="tool", args={}))
-        )
+        content = ModelContent("Done." if has_called else Part.from_function_call(name="tool", args={}))
+
+        # ADK logs a warning for a response without usage.
+        yield LlmResponse(content=content, usage_metadata=GenerateContentResponseUsageMetadata(prompt_token_count=1))

@@ -1,14 +1,12 @@
 # Copyright The Delegation Operator Authors.
 # SPDX-License-Identifier: Apache-2.0
 
-"""Marks the tools of an MCP server from its hints, and names a toolset in a failure."""
+"""Marks the tools of an MCP server from its hints."""
 
 from typing import Any
-from urllib.parse import urlsplit
 
 from google.adk.agents.readonly_context import ReadonlyContext
 from google.adk.tools import BaseTool
-from google.adk.tools.base_toolset import BaseToolset
 from google.adk.tools.mcp_tool import McpTool, McpToolset
 
 from ..marks import mark_from_hints
@@ -32,12 +30,3 @@ class TrustedMcpToolset(McpToolset):
                 arguments = listed.input_schema.get("properties", {})
                 mark_from_hints(tool, dict(listed.annotations or {}), arguments, self.key_argument)
         return tools
-
-
-def describe_toolset(toolset: BaseToolset) -> str:
-    """Shows only the host of a server, because the rest of its URL or its command may have a token."""
-    if not isinstance(toolset, McpToolset):
-        return f"its {type(toolset).__name__}"
-
-    host = urlsplit(getattr(toolset.connection_params, "url", "")).netloc.rpartition("@")[2]
-    return f"the MCP server at {host}" if host else "its local MCP server"

@@ -86,7 +86,7 @@ class _Execution:
         }
 
     async def handle_message(self) -> None:
-        has_begun = await has_checkpoint(self.checkpoints, self.config)
+        has_begun = (self.run.is_resumed or self.run.is_reply) and await has_checkpoint(self.checkpoints, self.config)
         state = await (self._continue() if has_begun else self._begin())
         writes = await self._writes()
 
