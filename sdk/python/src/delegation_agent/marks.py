@@ -26,13 +26,13 @@ READ_ONLY = Mark(repeatable=True, read_only=True)
 def read_only[T](step: T) -> T:
     """Marks a tool, node, callback or middleware that has no side effect, and returns it.
 
-    It runs again if a restart interrupts it. If a tool's answer is lost, the model gets the error.
+    It may run again after a restart or a failure. If a tool's answer is lost, the model gets the error.
     """
     return _set_mark(step, READ_ONLY)
 
 
 def idempotent[T](step: T) -> T:
-    """Marks a tool, node, callback or middleware that may run again if a restart interrupts it, and returns it.
+    """Marks a tool, node, callback or middleware that may run again after a restart or a failure, and returns it.
 
     Use it only if a second run changes nothing, for example because the API drops a repeated `idempotency_key()`.
     """
