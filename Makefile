@@ -31,12 +31,8 @@ LIBRARY := github.com/delegation-dev/delegation-operator/pkg/idempotency
 # TEST_PACKAGES are what make test runs, and TEST_FLAGS are added to go test. By default make test leaves out the
 # SLOW_SUITES, and runs only the core of the other long ones; CI runs everything. The LONG_PACKAGES start first.
 SLOW_SUITES := internal/(kube/streamlist|results)|test/(conformance|e2e|interop|performance|util/controlplane)|test/integration/(alerts|api|bucket|faults|gitops|install|proxy|web)
-LONG_PACKAGES := ./test/integration/{manager,security} ./test/simulation ./test/integration/plugin ./controllers/delegation \
-	./test/integration/... ./test/interop
-# OMITTED_SUITES is a regular expression for the packages that the default TEST_PACKAGES leave out. With -e, a broken
-# package stays in the list and fails.
-OMITTED_SUITES ?= $(if $(filter true,$(CI)),,$(SLOW_SUITES))
-TEST_PACKAGES ?= $$(go list -e $(LONG_PACKAGES) ./... $(if $(OMITTED_SUITES),| grep -vE '/($(OMITTED_SUITES))')) $(LIBRARY)/...
+LONG_PACKAGES := ./test/integration/{manager,security} ./test/simulation ./test/integration/plugin ./controllers/delegation
+TEST_PACKAGES ?= $(LONG_PACKAGES) $(if $(filter true,$(CI)),./...,$$(go list ./... | grep -vE '/($(SLOW_SUITES))')) $(LIBRARY)/...
 # The suites wait a lot, so a short run tests one package more than there are CPUs.
 TEST_SCOPE ?= $(if $(filter true,$(CI)),,-short -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 # Fewer garbage collections trade memory for CPU time, in the compiler and in the API servers of the tests.
@@ -176,11 +172,6 @@ test-python-latest: $(TOOLS)/uv $(BIN)/conda-forge-python/bin/python3 ## Run the
 .PHONY: test-notifier
 test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, which is a module of its own.
 	go -C cmd/notifier test -vet=off -count=1 $(TEST_FLAGS) .
-
-# .ci/run runs this beside make test. It gets little CPU time while the other suites compute, hence the long timeout.
-.PHONY: test-manager-simulation
-test-manager-simulation: control-plane
-	$(FEWER_COLLECTIONS) go test -vet=off -count=1 -timeout=60m $(TEST_FLAGS) ./test/simulation/...
 
 # RACE_PACKAGES have goroutines or locks. Packages that need database drivers or kubectl are left out: they compile slowly.
 # So is TestEndlessResponses: the race detector slows its compression down until the call times out. A page's
