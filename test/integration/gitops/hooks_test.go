@@ -60,7 +60,7 @@ func TestHelmRunsTheDocumentedHookOnceForEachVersion(t *testing.T) {
 	s.AwaitPhase("release-notes-2", v1alpha1.PhaseCompleted)
 
 	first := s.Get("release-notes-1")
-	must(t, release.run("rollback", "shop", "1", "--wait"))
+	must(t, release.replaceHook(first.Name, "rollback", "shop", "1", "--wait"))
 	s.Await(first.Name, "to complete anew", func(d *v1alpha1.Delegation) bool {
 		return d.UID != first.UID && d.Status.Phase == v1alpha1.PhaseCompleted
 	})
@@ -79,7 +79,7 @@ func TestUpgradeOfTheSameVersionKeepsTheTaskOfItsHelmHook(t *testing.T) {
 	must(t, release.upgradeTo("1"))
 	first := s.AwaitPhase("release-notes-1", v1alpha1.PhaseWorking)
 
-	must(t, release.run("upgrade", "shop", release.chart, "--wait"))
+	must(t, release.replaceHook("release-notes-1", "upgrade", "shop", release.chart, "--wait"))
 	agent.Release("Write")
 
 	s.Await(first.Name, "to complete anew", func(d *v1alpha1.Delegation) bool {
@@ -153,6 +153,18 @@ func (r *helmRelease) upgradeTo(version string, flags ...string) error {
 	must(r.t, os.WriteFile(filepath.Join(r.chart, "Chart.yaml"), metadata, 0o600))
 
 	return r.run(append([]string{"upgrade", "--install", "shop", r.chart}, flags...)...)
+}
+
+// replaceHook runs a command that deletes a hook and creates it again. Helm 4 takes an object that its watch hasn't seen
+// yet for a deleted one, so on a busy machine it can stop waiting too early, and has to run again.
+func (r *helmRelease) replaceHook(name string, args ...string) error {
+	err := r.run(args...)
+	if err == nil || !strings.Contains(err.Error(), "still exists. status: Terminating") {
+		return err
+	}
+
+	r.space.Kubectl("wait", "--for=delete", "delegation/"+name)
+	return r.run(args...)
 }
 
 func (r *helmRelease) run(args ...string) error {
