@@ -155,7 +155,7 @@ test-library: ## Run the tests of pkg/idempotency with the oldest dependencies t
 
 .PHONY: test-python
 test-python: $(SDK_VENV)/pyvenv.cfg ## Run the tests of the Python package. PYTEST_FLAGS are added to pytest.
-	cd sdk/python && $(abspath $(SDK_VENV))/bin/pytest --numprocesses=auto -p no:cacheprovider $(PYTEST_FLAGS)
+	cd sdk/python && $(abspath $(SDK_VENV))/bin/pytest --numprocesses=auto --dist=worksteal -p no:cacheprovider $(PYTEST_FLAGS)
 
 # This copy of the package has no upper bounds, and its environment is resolved anew each time.
 LATEST := $(BIN)/latest
@@ -167,7 +167,7 @@ test-python-latest: $(TOOLS)/uv $(BIN)/conda-forge-python/bin/python3 ## Run the
 	$(TOOLS)/uv venv --quiet --python $(PYTHON_DIR)/bin/python3 $(LATEST)/venv
 	$(TOOLS)/uv --directory $(LATEST) pip install --quiet --upgrade --python venv --requirements sdk/python/requirements.in
 	$(TOOLS)/uv pip freeze --quiet --python $(LATEST)/venv | grep -E '^(a2a|google-adk|lang|mcp|fastmcp)'
-	cd sdk/python && $(abspath $(LATEST))/venv/bin/pytest --numprocesses=auto -p no:cacheprovider $(PYTEST_FLAGS)
+	cd sdk/python && $(abspath $(LATEST))/venv/bin/pytest --numprocesses=auto --dist=worksteal -p no:cacheprovider $(PYTEST_FLAGS)
 
 .PHONY: test-notifier
 test-notifier: control-plane build $(HELM) ## Run the tests of the notifier, which is a module of its own.
