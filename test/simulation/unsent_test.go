@@ -30,5 +30,6 @@ var unsentScenarios = map[string]func(*world){
 }
 
 func (t *task) withdrawsCallIn(state v1alpha1.TaskState) bool {
-	return t.FailsUnsent && state == failed && !t.FailsAfterWork && !t.hasCalledToolIn(state)
+	hasWorked := t.FailsAfterWork || t.hasCalledToolIn(state)
+	return t.FailsUnsent && state == failed && !hasWorked
 }
