@@ -19,6 +19,11 @@ func TestMaskCredentials(t *testing.T) {
 		`https://example.com/?access_token=abc&page=2`:   `https://example.com/?access_token=***&page=2`,
 		`psql --password hunter2 shop`:                   `psql --password *** shop`,
 		`-H 'Authorization: Bearer abc-123456'`:          `-H 'Authorization: Bearer ***'`,
+		`[{"name": "DB_PASSWORD", "value": "a b"}]`:      `[{"name": "DB_PASSWORD", "value": ***}]`,
+		`"{\"name\":\"API_KEY\",\"value\":\"abc\"}"`:     `"{\"name\":\"API_KEY\",\"value\":***}"`,
+		"- name: DB_PASSWORD\n  value: abc":              "- name: DB_PASSWORD\n  value: ***",
+		"user: anna\n  api_key: abc":                     "user: anna\n  api_key: ***",
+		`Log in with password: hunter2 now?`:             `Log in with password: *** now?`,
 		`postgres://app:p@ss@db.example/shop`:            `postgres://app:***@db.example/shop`,
 	} {
 		assert.Same(t, text, MaskCredentials(text), want)
@@ -28,6 +33,7 @@ func TestMaskCredentials(t *testing.T) {
 func TestMaskCredentialsKeepsOtherTexts(t *testing.T) {
 	for _, text := range []string{
 		`the agent refuses the bearer token: correct key "token" of Secret "bank"`,
+		`{"name": "REPLICAS", "value": "3"}`,
 		`{"max_tokens": 500, "secretary": "Anna"}`,
 		`https://example.com:8443/users/anna@example.com`,
 	} {
