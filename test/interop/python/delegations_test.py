@@ -343,6 +343,17 @@ class DelegationsTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await asyncio.wait_for(self.jobs.wait(job), PATIENCE_SECONDS), "Pending")
         self.assertEqual(reason_of(job), "DependencyFailed")
 
+    async def test_a_summary_of_a_job_in_the_bucket_gets_that_store_and_a_wait_ends_at_its_stall(self):
+        member = await self.jobs.submit("hidden/member", "clerk", "Hello")
+        await self.jobs.wait(member)
+        kubectl_as_admin("patch", "delegation", member, "--type=merge", '-p{"spec":{"output":{"store":"Bucket"}}}')
+
+        job = await self.jobs.submit("hidden", "clerk", "Summarize", results_of=[member])
+
+        # This manager has no bucket.
+        self.assertEqual(await asyncio.wait_for(self.jobs.wait(job), PATIENCE_SECONDS), "Pending")
+        self.assertEqual(kubectl_as_admin("get", "delegation", job, "-ojsonpath={.spec.output.store}"), "Bucket")
+
     async def test_a_key_is_refused_only_for_another_batch(self):
         job = await self.jobs.submit("batch", "clerk", "Summarize", results_of=["a", "b"])
 

@@ -59,7 +59,7 @@ class Delegations:
 
         results_of has the names of up to 500 jobs. The message waits until they have finished, and has their results
         after the text. max_failed is how many of them may have failed. Both are a part of the message, so a repeated
-        call needs the same names in the same order.
+        call needs the same names in the same order. If one of those jobs keeps its results in the bucket, so does this.
 
         Raises KeyInUse or ExpectationNotChecked, and ValueError for a time without a zone or max_failed alone.
         """
@@ -76,6 +76,8 @@ class Delegations:
             spec["requestMetadata"] = request_metadata
         if expect is not None:
             spec["expect"] = expect
+        if await self._has_results_in_bucket(results_of or []):
+            spec["output"] = {"store": "Bucket"}
 
         job = await self._resource.create_or_get(name, spec, user)
         if not specs.agrees(job, spec, "agentRef", "message", "requestMetadata"):
@@ -96,7 +98,8 @@ class Delegations:
         Only Completed is a success. If the work is done but the job has failed because its result couldn't be stored,
         it returns ResultMissing instead, which the plugin also shows as that job's phase.
 
-        It keeps waiting for a job's start time. Pending means that more than max_failed of its results_of have failed.
+        It keeps waiting for a job's start time. Any unfinished phase but InputRequired, AuthRequired and Unknown means
+        that the job has stalled, as when its agent is missing, or more than max_failed of its results_of have failed.
         """
         found = await self._resource.wait_until(job, lambda d: status.has_ended(d) or status.needs_user(d))
         return status.RESULT_MISSING if status.has_failed_for_its_result(found) else status.phase(found)
@@ -171,6 +174,10 @@ class Delegations:
             is_repeated = specs.agrees(reply, spec, "author", "continues", "message") and not status.has_failed(reply)
             if is_from_this_call or is_repeated:
                 return reply
+
+    async def _has_results_in_bucket(self, jobs: list[str]) -> bool:
+        found = await asyncio.gather(*map(self._resource.find, jobs))
+        return any(job and job["spec"].get("output", {}).get("store") == "Bucket" for job in found)
 
     async def _author(self, user: str | None) -> str:
         if user is not None:

@@ -41,12 +41,18 @@ class Resource:
             return await self.get(name)
 
     async def get(self, name: str) -> JSON:
+        found = await self.find(name)
+        if found is None:
+            raise Unsuccessful(name, "NotFound", "it was deleted, or has never existed")
+        return found
+
+    async def find(self, name: str) -> JSON | None:
         try:
             return await request_json(self._objects.get_namespaced_custom_object, *self._path, name)
         except client.ApiException as error:
             if error.status != HTTPStatus.NOT_FOUND:
                 raise
-            raise Unsuccessful(name, "NotFound", "it was deleted, or has never existed") from error
+            return None
 
     async def select(self, field_selector: str) -> list[JSON]:
         found = await request_json(

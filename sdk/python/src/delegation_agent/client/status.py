@@ -32,8 +32,14 @@ def is_marked_as_done(job: JSON) -> bool:
 
 
 def needs_user(job: JSON) -> bool:
-    lacks_results = _condition(job, "Ready").get("reason") == "DependencyFailed"
-    return lacks_results or phase(job) in ("InputRequired", "AuthRequired", "Unknown")
+    return is_stalled(job) or phase(job) in ("InputRequired", "AuthRequired", "Unknown")
+
+
+def is_stalled(job: JSON) -> bool:
+    """Reports whether the job can't continue until a user corrects something. An edit may have done that already."""
+    stalled = _condition(job, "Stalled")
+    is_current = stalled.get("observedGeneration") == job["metadata"].get("generation")
+    return stalled.get("status") == "True" and is_current
 
 
 def phase(delegation: JSON) -> str:
