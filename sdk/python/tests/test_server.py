@@ -24,6 +24,7 @@ from delegation_agent.repeats import request_digest
 from delegation_agent.server import card
 from delegation_agent.storage import messages
 from delegation_agent.storage.database import DatabaseInUseError
+from delegation_agent.storage.feed import Feed
 
 AS_FORMAT_5 = """
 DROP TABLE failed_calls; DROP TABLE inner_work; DROP INDEX unpruned_conversations;
@@ -251,6 +252,26 @@ async def test_format_5_opens_and_fails_only_what_an_example_has_left_running(se
 
     assert host.state == ending
     assert ("unrecorded-work" in host.in_doubt) == (ending == "FAILED")
+
+
+async def test_a_reply_and_a_stream_leave_the_history_to_a_poll(serve, monkeypatch):
+    may_finish = asyncio.Event()
+
+    async def pay(order):
+        await may_finish.wait()
+
+    host = await serve(serving(Clerk(pay)))
+    await host.send("Ask")
+    await host.deliver(message("Yes", taskId=host.task.id))
+    assert len(host.task.history) == 1
+
+    join = Feed._join
+    monkeypatch.setattr(Feed, "_join", lambda *args: (join(*args), may_finish.set()))
+    stream = await host.post("SubscribeToTask", {"id": host.task.id})
+    first_event = json.loads(stream.text.splitlines()[0].removeprefix("data:"))
+
+    assert len(first_event["result"]["task"]["history"]) == 1
+    assert len((await host.poll()).history) > 3
 
 
 async def test_a_resumed_task_keeps_its_caller_and_its_requests_metadata(serve):

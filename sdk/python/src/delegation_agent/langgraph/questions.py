@@ -30,7 +30,7 @@ async def ask(run: Run, interrupt: Interrupt, words: str) -> None:
 
     await updater.add_artifact([data_part(_form(interrupt))], artifact_id=QUESTION_ARTIFACT, name="Interrupt")
 
-    text = "The agent waits for your decision." if calls_to_approve(interrupt) else "The agent asks:"
+    text = "Do you approve?" if calls_to_approve(interrupt) else "The agent asks:"
     await updater.requires_input(updater.new_agent_message([Part(text=text)], {"interrupt": interrupt.id}))
 
 

@@ -49,6 +49,10 @@ from ..storage.gate import wait
 from . import refusals
 from .supervisor import Supervisor
 
+# A running task's history can be large, and its client has read or will read it. So a stream begins with this much of
+# it, and so does the response to a reply, unless that asks for more.
+LATEST_MESSAGE = 1
+
 
 class Handler(RequestHandler):
     def __init__(self, database: Database, feed: Feed, supervisor: Supervisor) -> None:
@@ -66,6 +70,10 @@ class Handler(RequestHandler):
         if not params.configuration.return_immediately:
             async for _event in self._follow(task_id, context, 0, until=tasks.is_settled):
                 pass
+        elif params.message.task_id and not params.configuration.HasField("history_length"):
+            task = await self._task(task_id, context, LATEST_MESSAGE)
+            if not tasks.is_settled(task.status):
+                return task
         return await self._task(task_id, context, history_length)
 
     async def on_message_send_stream(
@@ -104,7 +112,7 @@ class Handler(RequestHandler):
         if _has_ended(task.status):
             raise UnsupportedOperationError("The task has ended.")
 
-        async with aclosing(self._follow(task.id, context, tasks.WHOLE_HISTORY, until=_has_ended)) as events:
+        async with aclosing(self._follow(task.id, context, LATEST_MESSAGE, until=_has_ended)) as events:
             async for event in events:
                 yield event
 
