@@ -287,7 +287,8 @@ spec:
       || has(dyn(object.spec).ttlSecondsAfterFinished) && !has(dyn(oldObject.spec).ttlSecondsAfterFinished))
       && (has(dyn(object.metadata).labels) || has(dyn(object.metadata).annotations)
       || dyn(object.metadata).?managedFields.orValue([]).exists(e,
-      e.?manager.orValue('') == 'argocd-controller' || e.?operation.orValue('') == 'Apply'))
+      e.?manager.orValue('') == 'argocd-controller' || e.?operation.orValue('') == 'Apply'
+      || e.?manager.orValue('').startsWith('pulumi-kubernetes')))
   variables:
   - name: spec
     expression: dyn(object.spec)
@@ -297,11 +298,12 @@ spec:
     expression: dyn(object.metadata).?annotations.orValue({})
   - name: fieldManagers
     expression: dyn(object.metadata).?managedFields.orValue([]).map(e, e.?manager.orValue(''))
-  # Who wrote the message with server-side apply. Someone who has only applied a label doesn't count.
+  # Who wrote the message with server-side apply, or with Pulumi. Someone who has only applied a label doesn't count.
   - name: appliers
     expression: >-
       dyn(object.metadata).?managedFields.orValue([]).map(e,
-      e.?operation.orValue('') == 'Apply' && e.?fieldsV1[?'f:spec'][?'f:message'].hasValue(), e.?manager.orValue(''))
+      (e.?operation.orValue('') == 'Apply' || e.?manager.orValue('').startsWith('pulumi-kubernetes'))
+      && e.?fieldsV1[?'f:spec'][?'f:message'].hasValue(), e.?manager.orValue(''))
   - name: isFromOtherTool
     expression: >-
       variables.labels[?'kapp.k14s.io/app'].orValue('') != ''

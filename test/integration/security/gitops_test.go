@@ -285,6 +285,17 @@ func TestServerSideApplyOfAProgramTracksAJob(t *testing.T) {
 	}
 }
 
+func TestPulumiTracksAJobWithoutServerSideApply(t *testing.T) {
+	const pulumi = "pulumi-kubernetes"
+
+	s := cluster.Space(t)
+	s.AwaitRefusal(client.WithFieldOwner(s.Client, pulumi), s.Delegation("job").MessageID("m").Build(), "set spec.notAfter")
+
+	job := s.Delegation("job").MessageID("m").With(dated).Build()
+	allowed(s.Client.Create(t.Context(), job, client.FieldOwner(pulumi), client.DryRunAll)).check(t)
+	assert.Same(t, "the tool that retention recognizes", retention.RecreatedBy(job), pulumi)
+}
+
 // The policy admits a restored job without notAfter, so the manager has to know that it may have been sent.
 func TestAdmissionAndTheManagerRecognizeTheSameRestores(t *testing.T) {
 	const refusal = "set spec.notAfter"
