@@ -98,7 +98,7 @@ type DelegationScheduleSpec struct {
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
 	// consecutiveFailureLimit stops new runs after this many have failed in a row. By default there is no limit.
 	// The schedule is then Stalled, and records its due times as missed, until a run succeeds or the spec changes.
-	// Runs that were canceled, or whose approval was rejected, don't count.
+	// A run whose result is missing counts. Runs that were canceled, or whose approval was rejected, don't.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100
@@ -263,6 +263,14 @@ type ScheduleInternal struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	HeldUpBy string `json:"heldUpBy,omitempty"`
+	// agentProblem is why the template's RemoteAgent can't take a job: Suspended, or the reason of its Ready condition.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	AgentProblem Reason `json:"agentProblem,omitempty"`
+	// unknownPlaceholder is the first text in the template's message that looks like a placeholder, but is none.
+	// +optional
+	// +kubebuilder:validation:MaxLength=256
+	UnknownPlaceholder string `json:"unknownPlaceholder,omitempty"`
 }
 
 // ActiveRun names a run that is not finished.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
@@ -30,6 +31,7 @@ import (
 	"github.com/delegation-dev/delegation-operator/controllers/internal/recorder"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/undecodable"
 	"github.com/delegation-dev/delegation-operator/controllers/internal/watches"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/auth"
 	"github.com/delegation-dev/delegation-operator/internal/agentpool"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/backoff"
 	"github.com/delegation-dev/delegation-operator/internal/flowcontrol/workers"
@@ -44,8 +46,6 @@ const (
 	maxPlans = 150
 	// eventAction is the action of this controller's Events.
 	eventAction = "Schedule"
-	// byAgent indexes schedules by the namespace/name of their RemoteAgent.
-	byAgent = "spec.template.spec.agentRef"
 )
 
 // Reconciler reconciles DelegationSchedules.
@@ -105,12 +105,13 @@ func (r *Reconciler) syncRuns(ctx context.Context, sched *v1alpha1.DelegationSch
 		return ctrl.Result{}, err
 	}
 
-	agent, err := r.getUsableAgent(ctx, sched)
+	if err := r.observeAgent(ctx, &input); err != nil {
+		return ctrl.Result{}, err
+	}
+	input.MissingInput, err = r.findMissingInput(ctx, sched)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	input.AgentMissing = agent == nil
-	input.AgentNeedsAuthor = agent != nil && agent.Spec.PreventSelfApproval
 	input.BucketMissing = r.BucketMissing
 
 	for range maxPlans {
@@ -141,22 +142,6 @@ func (r *Reconciler) syncRuns(ctx context.Context, sched *v1alpha1.DelegationSch
 	}
 
 	return ctrl.Result{}, fmt.Errorf("the schedule still has actions after %d plans", maxPlans)
-}
-
-// getUsableAgent returns the schedule's RemoteAgent, or nil if it doesn't exist or the namespace may not use it.
-func (r *Reconciler) getUsableAgent(
-	ctx context.Context, sched *v1alpha1.DelegationSchedule,
-) (*v1alpha1.RemoteAgent, error) {
-	usable, err := r.Agents.CanUse(ctx, sched.AgentKey(), sched.Namespace)
-	if err != nil || !usable {
-		return nil, err
-	}
-
-	agent := &v1alpha1.RemoteAgent{}
-	if err := r.Client.Get(ctx, sched.AgentKey(), agent); err != nil {
-		return nil, client.IgnoreNotFound(err)
-	}
-	return agent, nil
 }
 
 // applyPlan carries out a plan, and updates the input for the next one.
@@ -203,7 +188,8 @@ func (r *Reconciler) applyPlan(ctx context.Context, input *schedule.Input, plan 
 
 // SetupWithManager registers the controller and its watches. It requires cache.IndexDelegations.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
-	err := mgr.GetFieldIndexer().IndexField(context.Background(), &v1alpha1.DelegationSchedule{}, byAgent, agentKeys)
+	indexer := mgr.GetFieldIndexer()
+	err := indexer.IndexField(context.Background(), &v1alpha1.DelegationSchedule{}, byReference, referenceKeys)
 	if err != nil {
 		return err
 	}
@@ -219,8 +205,10 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager) error {
 			builder.WithPredicates(predicate.Funcs{UpdateFunc: hasChangedBeyondConditions})).
 		Watches(&v1alpha1.Delegation{}, handler.EnqueueRequestsFromMapFunc(mapRun),
 			builder.WithPredicates(watches.IgnoreInitialList, watches.IgnoreNotifier)).
-		Watches(&v1alpha1.RemoteAgent{}, handler.EnqueueRequestsFromMapFunc(r.mapAgent),
-			builder.WithPredicates(watches.IgnoreInitialList, predicate.GenerationChangedPredicate{})).
+		Watches(&v1alpha1.RemoteAgent{}, r.enqueueReferrers(agentKind),
+			builder.WithPredicates(watches.IgnoreInitialList, predicate.Funcs{UpdateFunc: hasAgentChanged})).
+		WatchesMetadata(&corev1.ConfigMap{}, r.enqueueReferrers(auth.KindConfigMap),
+			builder.WithPredicates(watches.IgnoreInitialList)).
 		WithOptions(options).
 		Complete(r)
 }
@@ -232,29 +220,6 @@ func mapRun(_ context.Context, o client.Object) []reconcile.Request {
 		return nil
 	}
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: o.GetNamespace(), Name: name}}}
-}
-
-// mapAgent returns the schedules, in all namespaces, that refer to a RemoteAgent.
-func (r *Reconciler) mapAgent(ctx context.Context, o client.Object) []reconcile.Request {
-	list := &v1alpha1.DelegationScheduleList{}
-	err := r.Client.List(ctx, list,
-		client.MatchingFields{byAgent: client.ObjectKeyFromObject(o).String()},
-		client.UnsafeDisableDeepCopy,
-		client.DisableReadYourWritesConsistency,
-	)
-	if err != nil {
-		ctrl.LoggerFrom(ctx).Error(err, "Can't list DelegationSchedules")
-	}
-
-	requests := make([]reconcile.Request, len(list.Items))
-	for i := range list.Items {
-		requests[i].NamespacedName = client.ObjectKeyFromObject(&list.Items[i])
-	}
-	return requests
-}
-
-func agentKeys(o client.Object) []string {
-	return []string{o.(*v1alpha1.DelegationSchedule).AgentKey().String()}
 }
 
 // hasChangedBeyondConditions filters out updates that only change conditions. Otherwise, reporting a failed creation

@@ -62,8 +62,10 @@ func (p *planner) restartFailures(since *metav1.Time) {
 	p.Status.Internal.FailedRuns = nil
 }
 
+// hasFailed is also true for a run whose result is missing. A cancellation and a rejection are a user's decisions.
 func hasFailed(run *record.Summary) bool {
-	return run.Lifecycle.IsFinished() && run.Phase.Retryable() && !run.Declined
+	isDecision := run.Phase == v1alpha1.PhaseCanceled || run.Declined
+	return run.Lifecycle.IsFinished() && !run.Succeeded && !isDecision
 }
 
 func (p *planner) hasReachedFailureLimit() bool {

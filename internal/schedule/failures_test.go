@@ -34,10 +34,15 @@ func (b *builder) endedRun(hour int, reason v1alpha1.Reason) *v1alpha1.Delegatio
 	phase := cmp.Or(map[v1alpha1.Reason]v1alpha1.Phase{
 		v1alpha1.ReasonCompleted: v1alpha1.PhaseCompleted,
 		v1alpha1.ReasonCanceled:  v1alpha1.PhaseCanceled,
+
+		v1alpha1.ReasonResultMissing: v1alpha1.PhaseCompleted,
 	}[reason], v1alpha1.PhaseFailed)
 
 	run := b.run(fmt.Sprintf("2026-03-02T%02d:00Z", hour), phase)
 	conditions.Writer{Conditions: &run.Status.Conditions}.Report(reason, "")
+	if reason == v1alpha1.ReasonResultMissing {
+		conditions.Writer{Conditions: &run.Status.Conditions}.Set(v1alpha1.ConditionSucceeded, "False", reason, "")
+	}
 	return run
 }
 
@@ -53,6 +58,7 @@ func TestFailuresInARow(t *testing.T) {
 	}{
 		"each failed run counts":                   {ends: []v1alpha1.Reason{failed, failed}, want: 2},
 		"a success restarts the count":             {ends: []v1alpha1.Reason{failed, completed, failed}, want: 1},
+		"a run without its result counts":          {ends: []v1alpha1.Reason{failed, v1alpha1.ReasonResultMissing}, want: 2},
 		"a rejected approval doesn't count":        {ends: []v1alpha1.Reason{failed, v1alpha1.ReasonApprovalRejected}, want: 1},
 		"a canceled run doesn't restart the count": {ends: []v1alpha1.Reason{failed, v1alpha1.ReasonCanceled, failed}, want: 2},
 	}

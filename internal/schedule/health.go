@@ -5,6 +5,7 @@ package schedule
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -28,6 +29,10 @@ func (p *planner) reportHealth(cron cronSchedule, message string) {
 
 	if p.AgentMissing {
 		p.reportMissingAgent()
+		return
+	}
+	if p.MissingInput != nil {
+		p.reportMissingInput()
 		return
 	}
 
@@ -83,6 +88,18 @@ func (p *planner) reportMissingAgent() {
 	// Keep checking after the grace period, because a label on the Namespace can grant access.
 	p.requeueBy(conditions.GraceEnd(p.Status.Conditions))
 	p.requeueBy(p.Now.Add(conditions.MissingGrace))
+}
+
+func (p *planner) reportMissingInput() {
+	input := p.MissingInput
+
+	problem := fmt.Sprintf("ConfigMap not found: %q isn't in namespace %s", input.Name, p.Schedule.Namespace)
+	if input.LacksKey {
+		problem = fmt.Sprintf("key not found: %q isn't in ConfigMap %q", input.Key, input.Name)
+	}
+
+	p.setConditions(v1alpha1.ReasonObjectNotFound, "%s; create it, or correct spec.template.spec.message", problem)
+	p.requeueBy(conditions.GraceEnd(p.Status.Conditions))
 }
 
 // blockingRuns returns the active runs that have kept a due run from starting, even if it has since been skipped.

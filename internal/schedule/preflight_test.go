@@ -90,3 +90,27 @@ func TestDryRunIsPlannedOnceForEachSpec(t *testing.T) {
 	assert.Same(t, "a dry run of an unchanged schedule", unchanged.DryRun != nil, false)
 	assert.Same(t, "a dry run of an edited schedule", edited.DryRun != nil, true)
 }
+
+func TestMissingInputIsReportedBeforeARunIsDue(t *testing.T) {
+	in := Input{Now: at(t, beforeTheFirstRun), Schedule: hourly(t).s}
+	in.MissingInput = &MissingInput{KeyReference: v1alpha1.KeyReference{Name: "prompts", Key: "dayly"}, LacksKey: true}
+
+	ready := readyCondition(t, Decide(in))
+
+	assert.Same(t, "the Ready condition", ready.Status, "False")
+	assert.Contains(t, "the message", ready.Message, `"dayly"`, `ConfigMap "prompts"`)
+}
+
+func TestOnlyASingleUnknownNameLooksLikeAPlaceholder(t *testing.T) {
+	for text, want := range map[string]string{
+		`Sort the mail of {{ .ScheduleTime }}`:      `{{ .ScheduleTime }}`,
+		`{{ .Date.Format "2006-01-02" }}`:           `{{ .Date.Format "2006-01-02" }}`,
+		`Sort the mail of {{ .ScheduledTime }}`:     "",
+		`Why is {{ .Values.image }} empty in Helm?`: "",
+	} {
+		s := hourly(t).s
+		s.Spec.Template.Spec.Message.Parts = []v1alpha1.Part{{Text: &text}}
+
+		assert.Same(t, text, UnknownPlaceholder(s), want)
+	}
+}

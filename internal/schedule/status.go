@@ -31,6 +31,9 @@ func (p *planner) setScheduledConditions(message string) {
 		return
 	}
 
+	if warning := DescribeUnknownPlaceholder(p.Status.Internal.UnknownPlaceholder); warning != "" {
+		message += "; " + warning
+	}
 	if warning := p.runWarning(); warning != "" {
 		message = warning + "; " + message
 	}

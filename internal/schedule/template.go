@@ -33,6 +33,8 @@ var (
 		`\{\{\s*(?:\.ScheduledTime|\(\.ScheduledTime\.AddDate 0 0 (-?\d{1,4})\))(?:\.Format\s+"([^"\\{}]+)")?\s*\}\}`)
 	// badPlaceholder matches anything that still looks like a placeholder after expansion.
 	badPlaceholder = regexp.MustCompile(`\{\{[\s(-]*\.[Ss]cheduledTime\b`)
+	// unknownPlaceholder matches a variable such as {{ .Date }}, but no path such as Helm's {{ .Values.name }}.
+	unknownPlaceholder = regexp.MustCompile(`\{\{ ?\.[A-Za-z]\w{0,63}(?:\.Format [^{}]{1,64}| ?)\}\}`)
 	// foreignLayout matches the date formats of strftime, Java and the like, which Go would print literally.
 	foreignLayout = regexp.MustCompile(`%-?[A-Za-z]|YY|yy|\b(?:MM+|DD|dd|HH|hh|mm)\b`)
 	// jsonString matches a JSON string literal.
@@ -118,6 +120,32 @@ func renderMessage(schedule *v1alpha1.DelegationSchedule, at time.Time) (v1alpha
 	}
 
 	return template, nil
+}
+
+// UnknownPlaceholder returns the first text in a schedule's message that looks like a placeholder but is sent as it is,
+// or "". It is no error, because a prompt may be about templates.
+func UnknownPlaceholder(schedule *v1alpha1.DelegationSchedule) string {
+	for _, part := range schedule.Spec.Template.Spec.Message.Parts {
+		text := ptr.Deref(part.Text, "")
+		if part.Data != nil {
+			text = string(part.Data.Raw)
+		}
+
+		for _, match := range unknownPlaceholder.FindAllString(text, -1) {
+			if !badPlaceholder.MatchString(match) { // renderMessage expands or refuses those
+				return match
+			}
+		}
+	}
+	return ""
+}
+
+// DescribeUnknownPlaceholder returns the warning for what [UnknownPlaceholder] has returned, or "" if that is empty.
+func DescribeUnknownPlaceholder(text string) string {
+	if text == "" {
+		return ""
+	}
+	return text + " is sent as it is, because the only placeholder is {{ .ScheduledTime }}"
 }
 
 func renderText(text string, at time.Time) string {
