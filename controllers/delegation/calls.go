@@ -160,16 +160,24 @@ func (r *Reconciler) callIdempotent(
 	case wire.CancelTask:
 		return cancelTask(ctx, agent, rc.taskIdentity(), call.TaskID)
 	default: // wire.GetTask
-		poll := pollTask
-		if r.Agents.Polls.IsLarge(rc.delegation.UID) && caller.MayShortenPoll(rc.delegation, rc.related) {
-			poll = pollProgress
-		}
-
 		began := r.Clock.Now()
-		result := poll(ctx, agent, rc.taskIdentity(), call.TaskID)
+		result := r.poll(ctx, rc, agent, call.TaskID)
 		r.Agents.Polls.Polled(rc.delegation.UID, began, result)
 		return result
 	}
+}
+
+// poll reads a task, and leaves out the history of a large one unless it is needed.
+func (r *Reconciler) poll(ctx context.Context, rc *reconciliation, agent *agentclient.Client, id string) wire.Result {
+	known, isRoutine := r.Agents.Polls.MayShorten(rc.delegation.UID)
+	if !isRoutine || !caller.MayShortenPoll(rc.delegation, rc.related) {
+		return pollTask(ctx, agent, rc.taskIdentity(), id)
+	}
+
+	if rc.delegation.Status.OpenQuestion() == nil {
+		known = wire.QuestionMark{} // the status has yet to record it
+	}
+	return pollProgress(ctx, agent, rc.taskIdentity(), id, known)
 }
 
 func (rc *reconciliation) taskIdentity() outbox.TaskIdentity {

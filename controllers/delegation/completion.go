@@ -23,9 +23,11 @@ func pollTask(ctx context.Context, agent *agentclient.Client, task outbox.TaskId
 	return task.Check(result)
 }
 
-// pollProgress is like pollTask, but leaves out the history while the task runs.
-func pollProgress(ctx context.Context, agent *agentclient.Client, task outbox.TaskIdentity, id string) wire.Result {
-	result := agent.GetProgress(ctx, id)
+// pollProgress is like pollTask, but leaves out the history while the task runs, or asks the known question.
+func pollProgress(
+	ctx context.Context, agent *agentclient.Client, task outbox.TaskIdentity, id string, known wire.QuestionMark,
+) wire.Result {
+	result := agent.GetProgress(ctx, id, known)
 	if caller.NeedsConfirmation(result) || task.NeedsHistory(result.Task) {
 		return pollTask(ctx, agent, task, id)
 	}

@@ -61,7 +61,7 @@ func (in *inputReader) getFinishedMembers(
 	if member := youngestUnfinished(members); member != nil {
 		in.awaitedMember.Store(new(member.Name))
 		return nil, newInputError(v1alpha1.ReasonWaitingForDelegation, "waiting for its batch",
-			"the job continues when all jobs in valueFrom.resultsOf have finished")
+			"the job continues when all jobs in valueFrom.resultsOf have finished, unless too many lack a result")
 	}
 
 	var failed []string
@@ -96,16 +96,21 @@ func checkFailures(ref *v1alpha1.ResultsReference, failed []string) error {
 	return newInputError(v1alpha1.ReasonDependencyFailed,
 		fmt.Sprintf("no result from %d of %d jobs", len(failed), len(ref.Delegations)),
 		"more jobs have failed or left no text than the %d that resultsOf.maxFailed allows: %s. "+
-			"The message waits for their retries",
+			"The message is sent only if enough of them still get a result",
 		ref.MaxFailed, textutil.Abbreviate(strings.Join(failed, ", "), maxFailedNamesBytes))
 }
 
 // joinResults reads the results of each member. It requires checkSources.
 func (in *inputReader) joinResults(ctx context.Context, ref *v1alpha1.ResultsReference) (message.Value, error) {
 	var joined message.JoinedResults
-	for _, member := range in.members {
+	in.leftOut = []int{}
+
+	for position, member := range in.members {
 		if err := in.addMember(ctx, &joined, member); err != nil {
 			return message.Value{}, err
+		}
+		if len(joined.Failed()) > len(in.leftOut) {
+			in.leftOut = append(in.leftOut, position)
 		}
 	}
 

@@ -4,7 +4,9 @@
 package delegation
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -17,7 +19,7 @@ import (
 
 // checkConfidentialInputs returns an inputError if an unsent message has to wait for the user. It must be built.
 func (r *Reconciler) checkConfidentialInputs(ctx context.Context, rc *reconciliation, inputs *inputReader) error {
-	if err := checkStore(rc, inputs); err != nil {
+	if err := r.checkStore(ctx, rc, inputs); err != nil {
 		return err
 	}
 
@@ -31,21 +33,51 @@ func (r *Reconciler) checkConfidentialInputs(ctx context.Context, rc *reconcilia
 
 // checkStore requires spec.output.store of a job whose result may repeat a confidential one. The store isn't inherited,
 // because the other job may be gone or changed when this one is applied again.
-func checkStore(rc *reconciliation, inputs *inputReader) error {
+func (r *Reconciler) checkStore(ctx context.Context, rc *reconciliation, inputs *inputReader) error {
 	job := rc.jobOrSelf()
 	if job.Spec.Output.Store != "" {
 		return nil
 	}
 
-	source, store := inputs.confidentialSource(rc.related.Refined)
-	if source == "" {
+	if source, store := inputs.confidentialSource(rc.related.Refined); source != "" {
+		return newStoreError("Delegation "+source, job.Name, store)
+	}
+	if rc.delegation.Spec.Continues != nil {
 		return nil
 	}
+	return r.checkStoreInContext(ctx, rc)
+}
 
-	return newInputError(v1alpha1.ReasonInvalidSpec, "needs spec.output.store",
-		"Delegation %s keeps its results out of the cluster, and %s may repeat them: "+
-			"set its spec.output.store to %s, or to ConfigMap to let everyone who can view it read its result",
-		source, job.Name, store)
+// checkStoreInContext is checkStore for the earlier jobs of a context, whose results the agent remembers.
+func (r *Reconciler) checkStoreInContext(ctx context.Context, rc *reconciliation) error {
+	job := rc.delegation
+
+	for _, key := range rc.conversationKeys() {
+		earlier, err := cache.ListDelegations(ctx, r.Client, job.Namespace, cache.ByConfidentialContext, key)
+		if err != nil {
+			return err
+		}
+		if len(earlier) > 0 {
+			source := slices.MinFunc(earlier, func(a, b v1alpha1.Delegation) int { return cmp.Compare(a.Name, b.Name) })
+			return newStoreError("Delegation "+source.Name, job.Name, source.Spec.Output.Store)
+		}
+	}
+
+	// Nothing keeps that job from being deleted while this one waits, as by its TTL.
+	if job.Status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForOutputStore {
+		return newStoreError("an earlier job", job.Name, "Bucket or None")
+	}
+	return nil
+}
+
+func newStoreError(source, job string, store v1alpha1.OutputStore) error {
+	return &inputError{
+		Reason:   v1alpha1.ReasonInvalidSpec,
+		WaitsFor: v1alpha1.WaitsForOutputStore,
+		Summary:  "needs spec.output.store",
+		Message: fmt.Sprintf("%s keeps its results out of the cluster, and %s may repeat them: set its "+
+			"spec.output.store to %s, or to ConfigMap to let everyone who can view it read its result", source, job, store),
+	}
 }
 
 // confidentialSource returns the name and the store of a job whose hidden results the message reads or refines, or "".

@@ -46,6 +46,9 @@ func (r *Reconciler) acquireRateToken(rc *reconciliation, priority fair.Priority
 	rc.permits.shrinkSlot(0)
 	rc.permits.waitsFor = ratePermit
 
+	if !caller.HasDeclaredLimit() {
+		return &queuedError{limit: record.LimitSlowdown, until: until}
+	}
 	return &queuedError{limit: record.LimitRequestsPerMinute, until: until}
 }
 

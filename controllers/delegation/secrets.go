@@ -23,8 +23,6 @@ import (
 const (
 	// maxRememberedSecretBytes bounds the values that stay in memory for one job. Others are read again for each call.
 	maxRememberedSecretBytes = 8 << 10
-	// maxSecretRefs bounds the keys of Secrets that are read for one call.
-	maxSecretRefs = 64
 	// maxRereadSecretBytes is the size of the values beyond the remembered ones after which a call reads no more.
 	maxRereadSecretBytes = 1 << 20
 )
@@ -125,7 +123,23 @@ func (r *Reconciler) loadSecrets(ctx context.Context, rc *reconciliation) ([]str
 func (r *Reconciler) listSecretRefs(
 	ctx context.Context, d *v1alpha1.Delegation, keys []string,
 ) ([]v1alpha1.KeyReference, error) {
-	refs := record.SecretRefs(&d.Spec)
+	ofOthers, err := r.listOtherSecretUses(ctx, d, keys)
+	if err != nil {
+		return nil, err
+	}
+
+	var refs []v1alpha1.KeyReference
+	for _, use := range record.MergeSecretUses(record.SecretUses(d), ofOthers) {
+		refs = append(refs, use.KeyReference)
+	}
+	return refs, nil
+}
+
+// listOtherSecretUses returns the Secrets that the Delegations besides d know of, under the given keys.
+func (r *Reconciler) listOtherSecretUses(
+	ctx context.Context, d *v1alpha1.Delegation, keys []string,
+) ([]record.SecretUse, error) {
+	var uses []record.SecretUse
 
 	for _, key := range keys {
 		others, err := cache.ListDelegations(ctx, r.Client, d.Namespace, cache.BySecretUse, key)
@@ -134,15 +148,13 @@ func (r *Reconciler) listSecretRefs(
 		}
 
 		for i := range others {
-			for _, ref := range record.SecretRefs(&others[i].Spec) {
-				if len(refs) < maxSecretRefs && !slices.Contains(refs, ref) {
-					refs = append(refs, ref)
-				}
+			if others[i].UID != d.UID {
+				uses = record.MergeSecretUses(uses, record.SecretUses(&others[i]))
 			}
 		}
 	}
 
-	return refs, nil
+	return uses, nil
 }
 
 // conversationKeys returns the keys in cache.BySecretUse of the messages that the Delegation's task may know.

@@ -230,6 +230,7 @@ func profileOf(ra *v1alpha1.RemoteAgent) wire.Profile {
 		LookupRetention:      lookup.Retention.Duration,
 		AttemptTimeout:       delivery.AttemptTimeout.Duration,
 		ReportsAllWork:       ra.ReportsAllWork(),
+		LeavesWorkToCard:     ra.Spec.CardURL != "" && ra.Spec.Contract.ReportsAllWork == nil,
 		ChoosesContextIDs:    ra.Spec.Contract.ContextID == v1alpha1.ContextIDServer,
 		Suspended:            ra.Spec.Suspend,
 		HasSessions:          ra.Spec.SessionHeader != "",

@@ -41,7 +41,7 @@ func (a *Agent) readPromise(ctx context.Context, options agentclient.CallOptions
 	}
 	a.state.recordStore(card.Status.StoreID, a.pool.Clock.Now())
 
-	result := wire.Result{Outcome: wire.Accepted, StoreID: card.Status.StoreID}
+	result := wire.Result{Outcome: wire.Accepted, StoreID: card.Status.StoreID, ReportsAllWork: card.Status.ReportsAllWork}
 	if a.PromisedByCard && card.Retention < a.Retention {
 		result.Outcome = wire.Absent
 	}

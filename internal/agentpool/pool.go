@@ -166,6 +166,7 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 	state := p.agents[name]
 	if state != nil && state.uid == ra.UID {
 		state.limiter.SetLimit(perMinute)
+		state.limiter.SetCanReplay(deduplicates(ra))
 		return state
 	}
 	if state != nil { // the RemoteAgent was recreated
@@ -179,7 +180,12 @@ func (p *Pool) ensureState(ra *v1alpha1.RemoteAgent) *agentState {
 		pings:      newSharedCheck(),
 		cardChecks: newSharedCheck(),
 	}
+	state.limiter.SetCanReplay(deduplicates(ra))
 	p.agents[name] = state
 
 	return state
+}
+
+func deduplicates(ra *v1alpha1.RemoteAgent) bool {
+	return ra.Status.Deduplication != nil && ra.Status.Deduplication.Mode == v1alpha1.DeduplicationMessageID
 }

@@ -14,7 +14,7 @@ import (
 
 // saveFromAgent writes the results that the job's task has at the agent.
 func (a *artifactsCommand) saveFromAgent(ctx context.Context, d *v1alpha1.Delegation) error {
-	agent, err := a.connectForTask(ctx, d)
+	agent, _, err := a.connectForTask(ctx, d)
 	if err != nil {
 		return fmt.Errorf("--from-agent: %w", err)
 	}

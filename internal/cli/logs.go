@@ -33,8 +33,14 @@ Secrets, if it has changed since, or if a reply that may have used one is gone.
 
 -o json prints one object per line, and cuts nothing. With --follow, a call is printed again when its outcome changes.`
 
-// followInterval is the time between two reads of a running task.
-const followInterval = 2 * time.Second
+const (
+	// followInterval is the shortest time between two reads of a running task.
+	followInterval = 2 * time.Second
+	// maxFollowPause bounds the time that doubles while the agent responds with 429.
+	maxFollowPause = time.Minute
+	// requestsPerRead leaves most of a declared rate limit to the operator: one request in this many may be a follower's.
+	requestsPerRead = 4
+)
 
 // logsCommand is kubectl delegation logs.
 type logsCommand struct {
@@ -48,6 +54,8 @@ type logsCommand struct {
 	printed map[[sha256.Size]byte]int
 	// lastText is the text with which the running task ended at the previous read.
 	lastText string
+	// hasLargeFiles is true once the task could only be read without its artifacts.
+	hasLargeFiles bool
 }
 
 func (p *plugin) logs() *cobra.Command {
@@ -88,14 +96,14 @@ func (l *logsCommand) run(ctx context.Context, names []string) error {
 		return fmt.Errorf("%s has no task. For its state: %s", job.Name, l.prompt.Command("describe", job))
 	}
 
-	agent, err := l.connectForTask(ctx, job)
+	agent, remoteAgent, err := l.connectForTask(ctx, job)
 	if err != nil {
 		return err
 	}
 	defer agent.Close()
 
 	if l.follow {
-		return l.followTask(ctx, agent, job)
+		return l.followTask(ctx, agent, job, readInterval(remoteAgent))
 	}
 
 	result, err := l.printTask(ctx, agent, job)
@@ -120,11 +128,25 @@ func (l *logsCommand) awaitTask(ctx context.Context, job *v1alpha1.Delegation) (
 	return job, err
 }
 
+// readInterval returns the time between two reads of a follower.
+func readInterval(ra *v1alpha1.RemoteAgent) time.Duration {
+	perMinute := time.Duration(ra.Spec.Delivery.RequestsPerMinute)
+	if perMinute == 0 {
+		return followInterval
+	}
+	return max(followInterval, requestsPerRead*time.Minute/perMinute)
+}
+
 // followTask prints what is new until the task ends, or its job leaves it. It outlasts a restart of the agent.
-func (l *logsCommand) followTask(ctx context.Context, agent *agentclient.Client, job *v1alpha1.Delegation) error {
+func (l *logsCommand) followTask(
+	ctx context.Context, agent *agentclient.Client, job *v1alpha1.Delegation, interval time.Duration,
+) error {
 	hasRead := false
 	hasWarned := false
+	pause := interval
+	var nextRead time.Time
 
+	// The job is read more often than the task, so that its end shows promptly.
 	return wait.PollUntilContextCancel(ctx, followInterval, true, func(ctx context.Context) (bool, error) {
 		current, err := l.getDelegation(ctx, job.Name)
 		if err != nil {
@@ -137,9 +159,16 @@ func (l *logsCommand) followTask(ctx context.Context, agent *agentclient.Client,
 		}
 		l.follow = isSameTask && !record.IsFinished(job)
 
+		began := time.Now()
+		if l.follow && began.Add(followInterval/2).Before(nextRead) {
+			return false, nil
+		}
+
 		result, err := l.printTask(ctx, agent, job)
-		mayPass := result.Task == nil && result.Outcome != "" && result.Outcome != wire.Absent
-		if mayPass && hasRead && l.follow {
+		pause = pauseAfter(result, interval, pause)
+		nextRead = began.Add(pause)
+
+		if l.follow && mayPass(result, hasRead) {
 			if !hasWarned {
 				l.note("warning: the task can't be read (%s). Trying again.", screen.CallResult(result))
 			}
@@ -160,6 +189,20 @@ func (l *logsCommand) followTask(ctx context.Context, agent *agentclient.Client,
 	})
 }
 
+// pauseAfter returns the time until the next read. It is the interval, unless the agent has responded with 429.
+func pauseAfter(result wire.Result, interval, lastPause time.Duration) time.Duration {
+	if result.Code != wire.CodeTooManyRequests {
+		return interval
+	}
+	return max(interval, min(2*lastPause, maxFollowPause), result.RetryAfter)
+}
+
+// mayPass reports whether a read has failed, but is worth repeating. If the first fails, the settings may be wrong.
+func mayPass(result wire.Result, hasRead bool) bool {
+	hasFailed := result.Task == nil && result.Outcome != "" && result.Outcome != wire.Absent
+	return hasFailed && (hasRead || result.Code == wire.CodeTooManyRequests)
+}
+
 // printTask reads the task, and prints the entries that it hasn't printed yet.
 func (l *logsCommand) printTask(
 	ctx context.Context, agent *agentclient.Client, job *v1alpha1.Delegation,
@@ -168,7 +211,7 @@ func (l *logsCommand) printTask(
 		return wire.Result{}, err
 	}
 
-	result, err := getTask(ctx, agent, job, agentclient.CallOptions{Transcript: true, Secrets: l.secrets.values})
+	result, err := l.readTranscript(ctx, agent, job)
 	if err != nil {
 		return result, err
 	}
@@ -186,6 +229,38 @@ func (l *logsCommand) printTask(
 	}
 
 	return result, l.printNew(entries)
+}
+
+// readTranscript reads the task, and does without its artifacts if they make it too large.
+func (l *logsCommand) readTranscript(
+	ctx context.Context, agent *agentclient.Client, job *v1alpha1.Delegation,
+) (wire.Result, error) {
+	options := agentclient.CallOptions{Transcript: true, Secrets: l.secrets.values, Session: job.Status.Delivery.Session}
+	list := func() wire.Result {
+		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+		defer cancel()
+
+		return agent.With(options).GetTranscript(ctx, job.Status.TaskID, job.Status.ContextID)
+	}
+
+	if l.hasLargeFiles {
+		return checkTask(list(), job)
+	}
+
+	result, err := getTask(ctx, agent, job, options)
+	isCut := err == nil && len(result.Task.History) == 0 && result.Task.MoreArtifacts > 0
+	if !isCut && result.Code != wire.CodeResponseTooLarge {
+		return result, err
+	}
+
+	listed, listErr := checkTask(list(), job)
+	if listErr != nil || len(listed.Task.Transcript) == 0 {
+		return result, err
+	}
+
+	l.note("The task's files are too large to be read, and aren't shown.")
+	l.hasLargeFiles = true
+	return listed, nil
 }
 
 // withoutGrowingText holds the agent's last text back until two reads agree on it, because a model may be streaming it.

@@ -4,7 +4,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -141,28 +140,32 @@ func isReplyTo(job, d *v1alpha1.Delegation) bool {
 	return d.Spec.Continues != nil && d.Spec.Continues.Name == job.Name
 }
 
-// readSentSecrets returns the values that a message has taken from Secrets. It fails if one may have changed since.
+// readSentSecrets returns the values that a message, or its conversation before it, has taken from Secrets. It fails if
+// one may have changed since.
 func (p *plugin) readSentSecrets(ctx context.Context, sender *v1alpha1.Delegation) ([]string, error) {
-	sent := cmp.Or(sender.Status.StartTime, sender.Status.Delivery.FirstAttemptTime)
-
 	var values []string
-	for _, ref := range record.SecretRefs(&sender.Spec) {
+	for _, use := range record.SecretUses(sender) {
 		secret := &corev1.Secret{}
-		if err := p.client.Get(ctx, client.ObjectKey{Namespace: sender.Namespace, Name: ref.Name}, secret); err != nil {
+		if err := p.client.Get(ctx, client.ObjectKey{Namespace: sender.Namespace, Name: use.Name}, secret); err != nil {
 			return nil, err
 		}
-		if wasWrittenAfter(secret, sent) {
-			return nil, fmt.Errorf("secret %q has changed since %s was sent", ref.Name, sender.Name)
+		if hasChangedSince(secret, use) {
+			return nil, fmt.Errorf("secret %q has changed since its key %q was sent", use.Name, use.Key)
 		}
 
-		values = append(values, record.SecretValue(secret.Data[ref.Key]))
+		values = append(values, record.SecretValue(secret.Data[use.Key]))
 	}
 
 	return values, nil
 }
 
-// wasWrittenAfter returns false for a nil time.
-func wasWrittenAfter(object metav1.Object, at *metav1.Time) bool {
-	isLater := func(write metav1.ManagedFieldsEntry) bool { return at.Before(write.Time) }
-	return slices.ContainsFunc(object.GetManagedFields(), isLater)
+// hasChangedSince also checks the key, because its removal leaves no entry in the managed fields.
+func hasChangedSince(secret *corev1.Secret, use record.SecretUse) bool {
+	if use.Sent.IsZero() {
+		return false
+	}
+
+	_, hasKey := secret.Data[use.Key]
+	isLater := func(write metav1.ManagedFieldsEntry) bool { return write.Time != nil && write.Time.After(use.Sent) }
+	return !hasKey || slices.ContainsFunc(secret.ManagedFields, isLater)
 }

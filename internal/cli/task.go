@@ -21,18 +21,21 @@ import (
 // fetchTimeout bounds one GetTask call.
 const fetchTimeout = 2 * time.Minute
 
-// connectForTask returns a client for the agent that has a job's task. The caller must close it.
-func (p *plugin) connectForTask(ctx context.Context, d *v1alpha1.Delegation) (*agentclient.Client, error) {
+// connectForTask returns a client for the agent that has a job's task, and its RemoteAgent. The caller must close it.
+func (p *plugin) connectForTask(
+	ctx context.Context, d *v1alpha1.Delegation,
+) (*agentclient.Client, *v1alpha1.RemoteAgent, error) {
 	if d.Status.TaskID == "" {
-		return nil, fmt.Errorf("%s has no task", d.Name)
+		return nil, nil, fmt.Errorf("%s has no task", d.Name)
 	}
 
 	ra, err := p.getAgent(ctx, d.AgentKey().String())
 	if err != nil {
-		return nil, fmt.Errorf("%w; ask the agent's owner for task %s", err, printableTaskID(d))
+		return nil, nil, fmt.Errorf("%w; ask the agent's owner for task %s", err, printableTaskID(d))
 	}
 
-	return p.connectToAgent(ctx, ra, "It reads task "+printableTaskID(d)+".")
+	agent, err := p.connectToAgent(ctx, ra, "It reads task "+printableTaskID(d)+".")
+	return agent, ra, err
 }
 
 // getTask reads a job's task. The result has a task unless there is an error.
@@ -43,8 +46,11 @@ func getTask(
 	defer cancel()
 
 	options.Session = d.Status.Delivery.Session
-	result := agent.With(options).GetTask(ctx, d.Status.TaskID)
+	return checkTask(agent.With(options).GetTask(ctx, d.Status.TaskID), d)
+}
 
+// checkTask returns an error unless a result has a job's task.
+func checkTask(result wire.Result, d *v1alpha1.Delegation) (wire.Result, error) {
 	switch {
 	case result.Outcome == wire.Absent:
 		return result, fmt.Errorf("the agent no longer has task %s, or doesn't show it to these credentials",

@@ -192,22 +192,32 @@ func (p *plugin) reportInterrupt(awaited ...*v1alpha1.Delegation) error {
 	if len(awaited) == 1 {
 		outcome = "the job continues"
 	}
-	if !slices.ContainsFunc(awaited, func(d *v1alpha1.Delegation) bool { return !d.Spec.Cancel }) {
+	canCancel := slices.ContainsFunc(awaited, func(d *v1alpha1.Delegation) bool { return !d.Spec.Cancel })
+	if !canCancel {
 		outcome = "the cancellation continues"
 	}
 
 	p.note("\nOnly the wait has stopped; %s.\nTo follow: %s", outcome, p.suggestWatch(awaited))
+	if canCancel && len(awaited) == 1 {
+		p.note("To stop it: %s", p.prompt.Command("cancel", jobOrSelf(awaited[0])))
+	} else if canCancel {
+		p.note("To stop one: %s", p.prompt.Kubectl("delegation cancel", p.namespace, "NAME"))
+	}
 	return exitError(state.Interrupted)
+}
+
+// jobOrSelf names the job of a reply, or else the Delegation itself.
+func jobOrSelf(d *v1alpha1.Delegation) *metav1.ObjectMeta {
+	if to := d.Spec.Continues; to != nil {
+		return &metav1.ObjectMeta{Namespace: d.Namespace, Name: to.Name}
+	}
+	return &d.ObjectMeta
 }
 
 // suggestWatch returns a command that follows at least the given jobs, or the job of a reply.
 func (p *plugin) suggestWatch(awaited []*v1alpha1.Delegation) string {
 	if len(awaited) == 1 {
-		job := awaited[0].ObjectMeta
-		if to := awaited[0].Spec.Continues; to != nil {
-			job.Name = to.Name
-		}
-		return p.prompt.Command("watch", &job)
+		return p.prompt.Command("watch", jobOrSelf(awaited[0]))
 	}
 
 	command := p.prompt.Command("watch", &metav1.ObjectMeta{Namespace: p.namespace})

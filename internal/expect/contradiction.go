@@ -29,28 +29,21 @@ func FindContradiction(listed []v1alpha1.ToolStatus, response Response) string {
 		return "its last call has asked a question, and the reply was no"
 	}
 
-	nameOf := func(name string) string {
-		if slices.ContainsFunc(listed, func(tool v1alpha1.ToolStatus) bool { return tool.Name == name }) {
-			return name
-		}
-		return "a tool"
-	}
-
 	for _, tool := range countCalls(lastRound(response.work())) {
 		if tool.Failed > 0 && tool.Succeeded > 0 {
 			return fmt.Sprintf("%d of the last %d calls of %s failed or were declined",
-				tool.Failed, tool.Calls(), nameOf(tool.Name))
+				tool.Failed, tool.Calls(), nameIfListed(listed, tool.Name))
 		}
 		if tool.Failed > 0 {
-			return "the last call of " + nameOf(tool.Name) + " has failed or was declined"
+			return "the last call of " + nameIfListed(listed, tool.Name) + " has failed or was declined"
 		}
 	}
 
 	if call := response.failedApproval(); call != nil {
-		return "the approved call of " + nameOf(call.Name) + " has failed or was declined"
+		return "the approved call of " + nameIfListed(listed, call.Name) + " has failed or was declined"
 	}
 	if call := response.failureBeforeReads(); call != nil {
-		return nameOf(call.Name) + " has failed or was declined, and only reads followed"
+		return nameIfListed(listed, call.Name) + " has failed or was declined, and only reads followed"
 	}
 	return ""
 }

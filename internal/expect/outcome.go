@@ -54,7 +54,7 @@ type outcome struct {
 }
 
 func readOutcome(value gjson.Result) outcome {
-	// A text may be JSON. Every job pays for this function, so it neither validates that nor parses it in vain.
+	// A text may be JSON. Every job pays for this function, so it parses none in vain.
 	content := cmp.Or(value.Str, value.Raw)
 	if strings.HasPrefix(content, "Error:") {
 		return outcome{saysNo: true, failsAnyCall: true}
@@ -63,6 +63,9 @@ func readOutcome(value gjson.Result) outcome {
 	names := []string{"error", "status", "state", "success", "ok"}
 	if !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(content, name) }) {
 		return outcome{}
+	}
+	if value.Type == gjson.String && !isJSON(content) {
+		return outcome{} // such as a log, whose lines are objects
 	}
 
 	members, _ := rawjson.Members(gjson.Parse(content), names...)

@@ -16,6 +16,10 @@ import (
 
 // requireVerifiedQuestion requires a fresh poll of the task, and compares the question in it with the reply's.
 func (dec replyDecision) requireVerifiedQuestion() Step {
+	if dec.hasLookupShownQuestion() {
+		return nil
+	}
+
 	call := Call{
 		Operation: wire.GetTask,
 		TaskID:    dec.envelope.TaskID,
@@ -33,6 +37,20 @@ func (dec replyDecision) requireVerifiedQuestion() Step {
 		return dec.planQuestionGone(poll.Task)
 	}
 	return nil
+}
+
+// hasLookupShownQuestion reports whether the lookup of an unsent reply has just read the task, and it asks the reply's
+// question. A poll would download the same task again.
+func (dec replyDecision) hasLookupShownQuestion() bool {
+	lookup := dec.Calls[CallKey{wire.SearchTask, dec.envelope.TaskID}]
+	if lookup == nil || lookup.Searched == nil || !dec.record.IsUnsent() {
+		return false
+	}
+
+	task := lookup.Searched
+	isFresh := dec.afterAttemptOrReconcile(lookup).IsZero()
+	isOwnTask := !NewTaskIdentity(dec.Delegation, dec.Related).isMismatch(task)
+	return isFresh && isOwnTask && !task.Truncated && dec.asksQuestion(task)
 }
 
 // beforeEachAttempt returns when the verifying poll has to be repeated. Each attempt needs a poll of its own.

@@ -13,6 +13,12 @@ import (
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
+func replyAfterLookupOf(w *world, task *wire.Task) {
+	w.ReplyToTaskIn(v1alpha1.TaskStateInputRequired)
+	w.ForgetCalls()
+	w.AddTaskCall(wire.SearchTask, defaultTaskID, wire.Result{Outcome: wire.Absent, Searched: task})
+}
+
 func TestReplyBelongsToItsQuestion(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"a reply polls the task first": {
@@ -30,6 +36,30 @@ func TestReplyBelongsToItsQuestion(t *testing.T) {
 			},
 			wantWrites: new(0),
 			wantStep:   UpdateJob{},
+		},
+		"a lookup that has just seen the question saves the poll": {
+			given: func(w *world) {
+				replyAfterLookupOf(w, taskIn(v1alpha1.TaskStateInputRequired))
+			},
+			wantWrites: new(0),
+			wantStep:   UpdateJob{},
+		},
+		"a lookup of an earlier reconcile doesn't": {
+			given: func(w *world) {
+				replyAfterLookupOf(w, taskIn(v1alpha1.TaskStateInputRequired))
+				w.Calls.DropPayload()
+			},
+			wantWrites: new(0),
+			wantCall:   wire.GetTask,
+		},
+		"nor does a lookup that has seen another question": {
+			given: func(w *world) {
+				task := taskIn(v1alpha1.TaskStateInputRequired)
+				task.Artifacts = []wire.Artifact{{Parts: []wire.ArtifactPart{{Content: []byte("pay 9000")}}}}
+				replyAfterLookupOf(w, task)
+			},
+			wantWrites: new(0),
+			wantCall:   wire.GetTask,
 		},
 		"a reply waits while the task can't be polled": {
 			given: func(w *world) {

@@ -72,7 +72,7 @@ func (dec *decision) explainUndelivered(report *record.Report) *record.Report {
 	case fresh && dec.isReappliedManifest():
 		// The agent may have done the work long ago, and forgotten the task since.
 		return dec.explain(text.EarlierDeliveryUnknown, "cause", report.Summary, "why", report.Message)
-	case !dec.isPredecessorNotRuledOut(), fresh && dec.wasCreatedBeforeStart():
+	case !dec.isPredecessorNotRuledOut(), fresh && dec.isFirstOfItsManifest():
 		return report
 	case !dec.mayLearnFromLookup():
 		return dec.explain(text.EarlierDeliveryUnknown, "cause", report.Summary, "why", report.Message)
@@ -82,6 +82,12 @@ func (dec *decision) explainUndelivered(report *record.Report) *record.Report {
 		// The lookup before the first attempt has already ruled out a predecessor.
 		return report
 	}
+}
+
+// isFirstOfItsManifest reports whether the Delegation was created so early that no other can have sent its message.
+func (dec *decision) isFirstOfItsManifest() bool {
+	isFirstSendOfRun := record.IsRunOnTime(dec.Delegation) && dec.retry.Number == 0
+	return isFirstSendOfRun || dec.wasCreatedBeforeStart()
 }
 
 // isReappliedManifest reports whether the Delegation comes from an old manifest that was applied again. The sign of

@@ -282,3 +282,46 @@ func awaitReplayAtStore(w *world) {
 	w.RecordAttempt(1, wire.Ambiguous)
 	w.SetClock(3 * time.Second)
 }
+
+func TestAnAutomaticRetryNeedsTheCardsCurrentDeclaration(t *testing.T) {
+	beginRetry := func(w *world) {
+		w.Agent.LeavesWorkToCard = true
+		w.FailWith(wholeHistory())
+		w.Settle()
+		w.SetClock(retryDue)
+		w.JournalRetry()
+		w.Settle()
+		w.FindNothing()
+	}
+
+	runCases(t, map[string]testCase{
+		"reads the card first": {
+			given:    beginRetry,
+			wantCall: wire.CheckCard,
+		},
+		"is sent if the card still declares that all work is reported": {
+			given: func(w *world) {
+				beginRetry(w)
+				w.AddCall(wire.CheckCard, wire.Result{Outcome: wire.Accepted, ReportsAllWork: true})
+			},
+			wantCall: wire.SendMessage,
+		},
+		"fails as after work if it doesn't": {
+			given: func(w *world) {
+				beginRetry(w)
+				w.Respond(wire.CheckCard, wire.Accepted)
+			},
+			wantPhase:  v1alpha1.PhaseFailed,
+			wantReason: v1alpha1.ReasonFailedAfterWork,
+		},
+		"waits while the card can't be read": {
+			given: func(w *world) {
+				beginRetry(w)
+				w.Respond(wire.CheckCard, wire.NotSent)
+			},
+			wantPhase:   v1alpha1.PhasePending,
+			wantReason:  v1alpha1.ReasonAgentUnreachable,
+			wantMessage: []string{"card unavailable"},
+		},
+	})
+}

@@ -27,7 +27,12 @@ func (dec jobDecision) requireUnsentSinceBackup() Step {
 	attempt.Deadline = attempt.Started
 	attempt.Contract = record.Contract{} // the agent's promises don't cover it
 
-	journal := record.Journal{Attempt: &attempt, Retry: dec.retry, Resolution: dec.status.Delivery.Resolution}
+	journal := record.Journal{
+		Attempt:      &attempt,
+		Retry:        dec.retry,
+		Resolution:   dec.status.Delivery.Resolution,
+		Conversation: dec.record.Conversation.With(dec.Body.EarlierSecrets),
+	}
 	return PresumeAttempt{Journal: journal}
 }
 

@@ -13,7 +13,7 @@ import (
 // HasPayload reports whether any result holds a task or a direct message.
 func (c Calls) HasPayload() bool {
 	for _, result := range c {
-		if result.hasPayload() {
+		if result.hasPayload() || result.Searched != nil {
 			return true
 		}
 	}
@@ -47,6 +47,7 @@ func (c Calls) dropPayloadExcept(operation wire.Operation) {
 
 		kept := *result
 		kept.Task = nil
+		kept.Searched = nil
 		kept.DirectMessage = nil
 		kept.DirectMessageParts = nil
 		kept.Evidence = nil
@@ -73,6 +74,7 @@ func (r *CallResult) DropContent(isReply bool) {
 	r.ContentLost = r.hasResults()
 	r.DirectMessageParts = nil
 	r.Evidence = nil
+	r.Searched = nil
 
 	task := r.Task
 	if task == nil {

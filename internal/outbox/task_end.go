@@ -67,6 +67,7 @@ func (dec jobDecision) applySuccessVerdict(draft *statusDraft, evidence *Evidenc
 	} else {
 		dec.applyDefaultVerdict(draft, evidence, result)
 	}
+	dec.applyUnfollowedDecision(draft, evidence)
 
 	// If a task claims success without any call, its answer may be the work, or its agent may have stopped reporting.
 	isUnmet := draft.Verdict.Outcome == v1alpha1.VerdictExpectationNotMet
@@ -132,8 +133,9 @@ func (dec jobDecision) hasJournaledVerdict() bool {
 
 	end := dec.record.End
 	hasFailedVerdict := end.Phase == v1alpha1.PhaseFailed && end.Verdict.Outcome != ""
+	mayHaveCompleted := record.IsReportedSuccess(end.Phase, end.Reason) || end.Reason == v1alpha1.ReasonFailedAfterWork
 
-	return hasFailedVerdict && record.IsReportedSuccess(end.Phase, end.Reason)
+	return hasFailedVerdict && mayHaveCompleted
 }
 
 // reportsSuccess reports whether the agent has completed the task, or responded without one. The draft must describe a
@@ -173,17 +175,27 @@ func (dec jobDecision) explainCompletion(draft *statusDraft, result *CallResult)
 	report := dec.explainSuccess(draft, result)
 
 	if caveat := cmp.Or(dec.describeRepeatedTool(draft), dec.describeFailedTool(draft)); caveat != "" {
-		report.Summary = strings.TrimSuffix(caveat+"; "+report.Summary, "; ")
-		report.Message = text.AppendSentence(report.Message, "The tool "+caveat)
+		addCaveat(report, caveat, "The tool "+caveat)
 	}
 	if result != nil && result.Task != nil && result.Task.HistoryTooLarge {
-		report.Summary = strings.TrimSuffix("history too large to check; "+report.Summary, "; ")
-		report.Message = text.AppendSentence(report.Message, "Its history is too large, so its calls weren't checked")
+		addCaveat(report, "history too large to check", "Its history is too large, so its calls weren't checked")
+	}
+	if leftOut, _ := dec.record.LeftOut(); len(leftOut) > 0 {
+		caveat := fmt.Sprintf("without the result of %d of its jobs", len(leftOut))
+		addCaveat(report, caveat, "It was sent "+caveat+": "+shorten(strings.Join(leftOut, ", ")))
+	}
+	if dec.hasQuestionClosedElsewhere(draft, &draft.evidence) {
+		addCaveat(report, text.ClosedElsewhere, "At the agent, "+text.ClosedElsewhere)
 	}
 	if dec.isJudgedAnew(draft) {
 		report.Message = text.AppendSentence(report.Message, text.JudgedAnew)
 	}
 	return report
+}
+
+func addCaveat(report *record.Report, phrase, sentence string) {
+	report.Summary = strings.TrimSuffix(phrase+"; "+report.Summary, "; ")
+	report.Message = text.AppendSentence(report.Message, sentence)
 }
 
 // describeFailedTool names a failure that the model has worked around. It prefers the last tool that has never

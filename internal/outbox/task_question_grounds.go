@@ -38,7 +38,7 @@ func (dec jobDecision) addMissingGrounds(draft *statusDraft) {
 	}
 
 	poll := dec.lastPoll()
-	if poll == nil || poll.Task == nil || poll.Task.ID != dec.status.TaskID {
+	if poll == nil || poll.Task == nil || poll.Task.ID != dec.status.TaskID || poll.Task.Shortened {
 		return
 	}
 

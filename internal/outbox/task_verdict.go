@@ -21,10 +21,11 @@ import (
 //	completes             doesn't, after a rejection, and proves no call  ApprovalRejected
 //	completes             doesn't                                         ExpectationNotMet
 //	fails                 proves no work, and has no rejection            NoCall, which permits spec.retry
-//	fails                 has a rejection, or may have worked             FailedAfterWork
+//	fails                 may have worked, was rejected, or expects tools FailedAfterWork
 //	expires its question  proves no work                                  NoCall
 //
-// task_verdict_default.go judges a completed task if the job has no spec.expect.
+// task_verdict_default.go judges a completed task if the job has no spec.expect, and
+// task_verdict_decisions.go one that hasn't followed a decision.
 
 // evidenceOf returns the evidence in a response. result is nil if the response is lost. In that case, or if it was read
 // for an earlier spec, the evidence meets no expectation and rules out no work.

@@ -19,6 +19,10 @@ func (dec jobDecision) explainVerdict(draft *statusDraft) *record.Report {
 
 	switch verdict.Outcome {
 	case v1alpha1.VerdictFailedAfterWork:
+		if draft.State == v1alpha1.TaskStateCompleted {
+			return dec.explain(text.DecisionNotFollowed, "cause", verdict.Message)
+		}
+
 		state := strings.TrimSuffix(explainState(draft).Message, ".")
 		return dec.explain(text.FailedAfterWork, "work", verdict.Message, "state", state)
 	case v1alpha1.VerdictApprovalRejected:
@@ -36,6 +40,8 @@ func (dec jobDecision) explainRejectedJob(draft *statusDraft) *record.Report {
 	template := text.ApprovalRejected
 	if draft.State == v1alpha1.TaskStateCompleted && !dec.Agent.ReportsAllWork {
 		template = text.RejectionLeftToAgent
+	} else if len(draft.Tools) > 0 && !draft.evidence.OnlyReads {
+		template = text.RejectedAfterCalls
 	}
 	return dec.explain(template, "reply", draft.describeRejectingReply())
 }

@@ -12,6 +12,8 @@ const (
 	LimitMaxInFlight Limit = "maxInFlight"
 	// LimitRequestsPerMinute is the RemoteAgent's rate limit.
 	LimitRequestsPerMinute Limit = "requestsPerMinute"
+	// LimitSlowdown is the rate that the operator keeps to after a 429 or a 503, if no limit is declared.
+	LimitSlowdown Limit = "slowdown after a 429 or 503"
 	// LimitPause is the pause after the agent has responded with 429 or 503, or is restarting.
 	LimitPause Limit = "pause requested by the agent"
 	// LimitAgentCalls is the limit on an agent's concurrent calls other than messages.

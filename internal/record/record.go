@@ -267,6 +267,21 @@ func (r *Record) LatestAttempt() int32 {
 	return r.Retry.EarlierAttempts + r.AttemptsInRetry()
 }
 
+// LeftOut returns the jobs of valueFrom.resultsOf that the latest attempt left out, and whether that is recorded.
+func (r *Record) LeftOut() (names []string, isRecorded bool) {
+	batch := r.Spec.Message.ResultsOf()
+	if batch == nil || r.Attempt == nil || r.Attempt.LeftOut == nil {
+		return nil, false
+	}
+
+	for _, position := range r.Attempt.LeftOut {
+		if position >= 0 && position < len(batch.Delegations) {
+			names = append(names, batch.Delegations[position])
+		}
+	}
+	return names, true
+}
+
 // HasBegun reports whether the Delegation has an attempt, a retry or a task.
 func (r *Record) HasBegun() bool {
 	hasTask := r.FoundAt != "" || r.Status.TaskID != ""

@@ -35,6 +35,15 @@ func IsScheduledRun(d *v1alpha1.Delegation) bool {
 	return scheduled
 }
 
+// onTimeFor is how long after its time a run counts as created on time.
+const onTimeFor = time.Minute
+
+// IsRunOnTime reports whether a schedule has created a run when it was due. No earlier cluster can have sent such a run.
+func IsRunOnTime(d *v1alpha1.Delegation) bool {
+	due, _ := ParseRunName(d.Labels[v1alpha1.ScheduleLabel], d.Name)
+	return IsScheduledRun(d) && d.CreationTimestamp.Sub(due) < onTimeFor
+}
+
 // HoldsUpRun reports whether an unfinished run with this reason is held up by more than a routine wait.
 func HoldsUpRun(reason v1alpha1.Reason) bool {
 	switch reason {

@@ -219,7 +219,7 @@ func expiryTime(completed time.Time, ttlSeconds *int32) time.Time {
 }
 
 func (r *Record) idUse() IDUse {
-	if r.Retry.EarlierTasks > 0 {
+	if r.Retry.EarlierTasks > 0 || (r.Retry.Number > 0 && r.IsMarkedDone()) {
 		return IDDelivered
 	}
 

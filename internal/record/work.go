@@ -34,7 +34,7 @@ func (r *Record) Work(status *v1alpha1.DelegationStatus) Work {
 	hasProof := ProvesNoWork(status.Verdict)
 
 	wasResent := delivery.Resolution != nil && delivery.Resolution.Action == v1alpha1.ResolutionResend
-	mayHaveOtherWork := wasResent || len(delivery.Duplicates) > 0 || r.mayHaveEarlierWork(status)
+	mayHaveOtherWork := wasResent || len(delivery.Duplicates) > 0 || r.MayHaveEarlierWork()
 
 	switch {
 	case hasProof && !mayHaveOtherWork && !HasRejection(status):
@@ -50,12 +50,16 @@ func (r *Record) Work(status *v1alpha1.DelegationStatus) Work {
 	}
 }
 
-// mayHaveEarlierWork also reads the journal, because a restore may have dropped status.retryHistory.
-func (r *Record) mayHaveEarlierWork(status *v1alpha1.DelegationStatus) bool {
+// HasEarlierMessage reports whether the agent may have had the job's message before the latest retry. It also reads the
+// journal, because a restore may have dropped status.retryHistory.
+func (r *Record) HasEarlierMessage() bool {
 	hasTask := func(earlier v1alpha1.RetryRecord) bool { return earlier.TaskID != "" }
-	hadTask := r.Retry.EarlierTasks > 0 || r.Retry.Forced || slices.ContainsFunc(status.RetryHistory, hasTask)
+	return r.Retry.EarlierTasks > 0 || r.Retry.Forced || slices.ContainsFunc(r.Status.RetryHistory, hasTask)
+}
 
-	return hadTask && !r.Retry.NoWork
+// MayHaveEarlierWork reports whether a task before the latest retry may have done any of the work.
+func (r *Record) MayHaveEarlierWork() bool {
+	return r.HasEarlierMessage() && !r.Retry.NoWork
 }
 
 // ProvesNoWork reports whether a verdict shows that its task has called no tool, or has only read.

@@ -43,7 +43,7 @@ func (f file) Text() string {
 		}
 	}
 
-	if !utf8.Valid(f.content) || bytes.IndexByte(f.content, 0) >= 0 {
+	if !utf8.Valid(f.content) || bytes.IndexByte(f.content, 0) >= 0 || f.hasFormat("application/pdf", ".pdf") {
 		return ""
 	}
 	return strings.TrimPrefix(string(f.content), "\ufeff") // Excel begins a file with this byte order mark
@@ -64,7 +64,11 @@ func (f file) Table() [][]string {
 		return nil
 	}
 
-	rows, err := csv.NewReader(strings.NewReader(f.Text())).ReadAll()
+	text := f.Text()
+	reader := csv.NewReader(strings.NewReader(text))
+	reader.Comma = csvSeparator(text)
+
+	rows, err := reader.ReadAll()
 	if err != nil || len(rows) == 0 {
 		return nil
 	}
@@ -73,6 +77,16 @@ func (f file) Table() [][]string {
 	}
 
 	return rows
+}
+
+// csvSeparator returns a semicolon if the header has no fewer of those than commas. Spreadsheets write semicolons where
+// numbers have a decimal comma.
+func csvSeparator(text string) rune {
+	header, _, _ := strings.Cut(text, "\n")
+	if strings.Count(header, ";") >= max(1, strings.Count(header, ",")) {
+		return ';'
+	}
+	return ','
 }
 
 // Cell returns the HTML of a cell of Table.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/view/compose"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestRawToolCallIsHiddenOnlyIfTheRequestShowsIt(t *testing.T) {
@@ -60,4 +61,16 @@ func TestRepeatedJSONKeyIsShownTwice(t *testing.T) {
 	if text := ambiguous.Text(); strings.Count(text, "pay") != 2 {
 		t.Errorf("the text is %s, want both keys", text)
 	}
+}
+
+func TestCSVWithSemicolonsKeepsItsDecimalCommas(t *testing.T) {
+	german := file{Name: "a.csv", content: []byte("Name;Betrag\nMüller;12,50\n")}
+
+	assert.Equal(t, "the row", german.Table()[1], []string{"Müller", "12,50"})
+}
+
+func TestPDFIsNoTextEvenIfItIsASCII(t *testing.T) {
+	pdf := file{Name: "a.pdf", content: []byte("%PDF-1.4\n1 0 obj\n")}
+
+	assert.Equal(t, "the text", pdf.Text(), "")
 }

@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/view/compose"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
@@ -83,9 +84,25 @@ func (v *visit) showConversation(ctx context.Context) error {
 	// Load the latest results first, in case the page runs out of room.
 	for i, t := range slices.Backward(page.Turns) {
 		page.Turns[i].Files = v.loadFiles(ctx, t.Delegation, t.Source)
+		if t.Need != "" && v.isNeedForbidden(ctx, t.Delegation) {
+			page.Turns[i].Need = "See what it waits for"
+		}
 	}
 
 	return v.render("conversation", jobTitle(page.First), page)
+}
+
+// isNeedForbidden reports whether the user may not give the reply or the decision that a Delegation waits for.
+func (v *visit) isNeedForbidden(ctx context.Context, d *v1alpha1.Delegation) bool {
+	if state.NeedsDecision(d) {
+		return apierrors.IsForbidden(v.dryRunDecision(ctx, d))
+	}
+	if !state.HasOpenQuestion(d) {
+		return false
+	}
+
+	q, err := compose.ReadQuestion(ctx, v.client, v.bucket, v.Namespace, d.Name)
+	return err == nil && (apierrors.IsForbidden(v.dryRunReply(ctx, *q)) || v.selfApprovalRefusal(ctx, q) != "")
 }
 
 // conversationVersion returns nil if the Delegation isn't in the index.

@@ -8,6 +8,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -39,6 +40,9 @@ type queueEntry struct {
 	*v1alpha1.Delegation
 	Since metav1.Time
 	Text  string
+	// LimitLead and Limit give the first limit of an open question, if it has one.
+	LimitLead string
+	Limit     time.Time
 }
 
 func (v *visit) showInbox(ctx context.Context) error {
@@ -73,7 +77,7 @@ func (v *visit) inboxVersion(ctx context.Context, page inbox, name string) pageV
 		version.add(q.Count)
 		for _, entry := range q.Entries {
 			version.addDelegations(entry.Delegation)
-			version.add(entry.Text, ageAt(entry.Since, coarseNow()))
+			version.add(entry.Text, entry.LimitLead, ageAt(entry.Since, coarseNow()))
 		}
 	}
 	if name == "" {
@@ -146,7 +150,12 @@ func oldestFirst(name string, entries []queueEntry) queue {
 
 	shown := entries[:min(len(entries), pageSize)]
 	for i, entry := range shown {
-		shown[i].Text = summaryLine(entry.Delegation)
+		shown[i].Text = screen.Line(state.Summary(entry.Delegation), screen.PreviewWidth)
+
+		if limits := state.QuestionLimits(entry.Delegation); len(limits) > 0 {
+			shown[i].LimitLead = limits[0].Lead(time.Now())
+			shown[i].Limit = limits[0].Time
+		}
 	}
 
 	return queue{Name: name, Count: len(entries), Entries: shown}

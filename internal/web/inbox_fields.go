@@ -60,7 +60,6 @@ func controlID(position int) string {
 
 // listControls returns a question's controls, with the input of the refused form, if there is one.
 func listControls(q *compose.Question, posted url.Values) []control {
-	canReject := q.Approval || q.Untyped()
 	answer := forms.Answer{Decision: forms.Decision(posted.Get("choice")), Values: fieldValues(q, posted)}
 
 	var controls []control
@@ -72,15 +71,15 @@ func listControls(q *compose.Question, posted url.Values) []control {
 			Options:   listOptions(field, posted[controlID(i)]),
 			Value:     posted.Get(controlID(i)),
 			Hint:      strings.Join(field.Hints(), ", "),
-			Enforced:  field.Required && !canReject,
-			Lenient:   canReject,
+			Enforced:  field.Required && !canReject(q),
+			Lenient:   canReject(q),
 		}
 		if posted.Get("digest") == q.Digest && !q.Untyped() {
 			c.Problem = compose.FieldProblem(answer, field)
 		}
 
 		// A rejection would record a default under the user's name.
-		takesDefault := !canReject && !field.Multiple
+		takesDefault := !canReject(q) && !field.Multiple
 		if takesDefault && !posted.Has(c.ID) {
 			c.Value = field.Keyword("default")
 		}
@@ -153,13 +152,15 @@ func checkFields(q *compose.Question, answer forms.Answer) error {
 
 // formOf returns the input with which a reply was made, without its decision.
 func formOf(q *compose.Question, reply *v1alpha1.Delegation) url.Values {
-	data := state.FormData(reply)
-	if data == "" {
-		return url.Values{"text": {firstText(reply.Spec.Message.Parts)}}
+	form := url.Values{"text": {enteredText(reply)}}
+
+	parts := reply.Spec.Message.Parts
+	at := slices.IndexFunc(parts, forms.HasData)
+	if at < 0 {
+		return form
 	}
 
-	form := url.Values{}
-	entered := frameworks.EnteredValue(gjson.Parse(data))
+	entered := frameworks.EnteredValue(gjson.ParseBytes(parts[at].Data.Raw))
 	for i, field := range q.Fields {
 		value := entered.Get(gjson.Escape(field.Name))
 		if !entered.IsObject() && len(q.Fields) == 1 {
@@ -170,6 +171,19 @@ func formOf(q *compose.Question, reply *v1alpha1.Delegation) url.Values {
 		}
 	}
 	return form
+}
+
+// enteredText returns what the user typed beside the decision and the fields.
+func enteredText(reply *v1alpha1.Delegation) string {
+	if state.FormData(reply) != "" {
+		return "" // any text only repeats the data
+	}
+
+	texts := forms.InlineTexts(reply.Spec.Message.Parts)
+	if len(texts) > 0 && forms.ParseDecision(texts[0]) != "" {
+		texts = texts[1:]
+	}
+	return strings.TrimSpace(forms.JoinLines(texts))
 }
 
 // formatField is the inverse of parseField.

@@ -110,6 +110,7 @@ func formText(form url.Values) string {
 // dryRunReply checks whether RBAC and the admission policies allow the user to reply.
 func (v *visit) dryRunReply(ctx context.Context, q compose.Question) error {
 	q.Request = forms.Request{}
+	q.WindowClosed = false
 	return createReply(ctx, client.NewDryRunClient(v.client), &q, forms.Answer{Text: "dry run"}, "")
 }
 

@@ -52,6 +52,11 @@ type item struct {
 	Reply *v1alpha1.Delegation
 	// FailedReply is a later reply that has ended without being accepted.
 	FailedReply *v1alpha1.Delegation
+
+	// HasNextStep is true if the job has ended, and its timeline offers this user an action.
+	HasNextStep bool
+	// MayRevise is true if this user can ask for a revision of the job.
+	MayRevise bool
 }
 
 // correction is the advice for a stalled job.
@@ -77,7 +82,7 @@ func (v *visit) readItem(ctx context.Context, name string) (*item, error) {
 
 	switch {
 	case it.NeedsDecision:
-		it.Refusal = describeRefusal(v.dryRunDecision(ctx, d))
+		it.Refusal = v.decisionRefusal(ctx, d)
 		it.Decision = v.readDecisionForm(ctx, d)
 	case it.AwaitsVerification:
 		it.Offer = v.offerActions(ctx, d, "inbox")
@@ -108,7 +113,23 @@ func (v *visit) readItem(ctx context.Context, name string) (*item, error) {
 		it.Results = v.loadFiles(ctx, it.Delegation, finalResults)
 	}
 
+	if record.IsFinished(it.Delegation) && !it.AwaitsVerification {
+		it.HasNextStep = len(v.offerActions(ctx, it.Delegation, "inbox").Actions) > 0
+		it.MayRevise = state.IsRevisable(it.Delegation) && !v.isRevisionForbidden(ctx, it.Delegation)
+	}
 	return it, nil
+}
+
+// decisionRefusal explains why the user can't decide about an unknown outcome, or returns "". The API server would name
+// only the first role that the user lacks.
+func (v *visit) decisionRefusal(ctx context.Context, d *v1alpha1.Delegation) string {
+	refusal := describeRefusal(v.dryRunDecision(ctx, d))
+	if refusal == "" || d.Spec.Continues == nil {
+		return refusal
+	}
+
+	return "A decision about a reply requires the edit role and, with the approver policy, " +
+		"the delegation-operator-approver role too. Ask a user who has both."
 }
 
 func (v *visit) adviseCorrection(d *v1alpha1.Delegation) correction {
@@ -139,6 +160,9 @@ func waitsForContext(d *v1alpha1.Delegation) bool {
 func (v *visit) loadQuestion(ctx context.Context, it *item) {
 	q := it.Question
 	it.Refusal = cmp.Or(describeRefusal(v.dryRunReply(ctx, *q)), v.selfApprovalRefusal(ctx, q), v.formSizeRefusal(q))
+	if it.Refusal == "" && q.WindowClosed && !canReject(q) {
+		it.Refusal = "The agent's form has no rejection. Cancel the job, or move its spec.notAfter."
+	}
 	if it.Refusal == "" {
 		it.Input = v.refusedReply(ctx, it)
 		it.Controls = listControls(q, it.Input)
@@ -155,6 +179,11 @@ func (v *visit) loadQuestion(ctx context.Context, it *item) {
 		return slices.ContainsFunc(q.Parts, func(p compose.Part) bool { return p.InQuestion && p.Name == f.Name })
 	})
 	it.Results = v.loadRefinedResults(ctx, it.Delegation)
+}
+
+// canReject is false for a form that only asks for values.
+func canReject(q *compose.Question) bool {
+	return q.Approval || q.Untyped() || len(q.Fields) == 0
 }
 
 // refusedReply returns the posted form, or else the input of the user's reply that the agent has refused.
@@ -239,23 +268,9 @@ func followsUp(d, earlier *v1alpha1.Delegation) bool {
 	return slices.Contains(sentAttempt(d).References, earlier.Status.TaskID)
 }
 
-// WindowNote says until when the open question can be approved. It is empty if the job has no window.
-func (it *item) WindowNote() string {
-	return state.WindowNote(it.Delegation)
-}
-
-// Expiry returns when the open question times out, or nil if it doesn't.
-func (it *item) Expiry() *metav1.Time {
-	expiry := state.QuestionExpiry(it.Delegation)
-	if expiry.IsZero() {
-		return nil
-	}
-	return &metav1.Time{Time: expiry}
-}
-
-// HasNextStep reports whether the job has ended, and its timeline offers an action.
-func (it *item) HasNextStep() bool {
-	return record.IsFinished(it.Delegation) && len(state.Actions(it.Delegation)) > 0
+// Limits returns the times that end what the user can do about the open question, the earlier one first.
+func (it *item) Limits() []state.QuestionLimit {
+	return state.QuestionLimits(it.Delegation)
 }
 
 // ReplyNeedsDecision reports whether the job waits for a decision about its reply, whose outcome is unknown.

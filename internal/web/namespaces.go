@@ -46,7 +46,7 @@ type scope struct {
 // showNamespaces redirects to the inbox, unless the user has asked to choose a namespace.
 func (v *visit) showNamespaces(ctx context.Context) error {
 	if name := v.Request.Form.Get("namespace"); name != "" {
-		return v.redirect(v.Root + "inbox/" + url.PathEscape(name))
+		return v.redirect(v.Root + v.PageAfterChoice() + "/" + url.PathEscape(name))
 	}
 
 	names, err := v.listNamespaces(ctx)
@@ -59,6 +59,18 @@ func (v *visit) showNamespaces(ctx context.Context) error {
 	}
 
 	return v.render("namespaces", "Namespaces", slices.Compact(slices.Sorted(slices.Values(names))))
+}
+
+// PageAfterChoice returns the list from which the user came to choose a namespace.
+func (v *visit) PageAfterChoice() string {
+	switch page := v.Request.Form.Get("page"); page {
+	case "work", "schedules", "agents":
+		return page
+	case "conversation":
+		return "work"
+	default:
+		return "inbox"
+	}
 }
 
 // checkNamespace fails if the page's namespace is known not to exist. The API server lists a mistyped namespace as

@@ -56,6 +56,9 @@ func (r scheduleRow) NextRun() *metav1.Time {
 	return r.Status.NextScheduleTime
 }
 
+// Notes returns what the page says about the schedule besides its health.
+func (r scheduleRow) Notes() []string { return screen.ScheduleNotes(r.DelegationSchedule) }
+
 // RecentRuns returns the runs that the page lists.
 func (r scheduleRow) RecentRuns() []*v1alpha1.Delegation {
 	return r.Runs[:min(len(r.Runs), recentRuns)]

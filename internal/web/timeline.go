@@ -133,6 +133,7 @@ func turnsOf(d *v1alpha1.Delegation) []turn {
 func eventTurns(d *v1alpha1.Delegation) []turn {
 	var turns []turn
 	order := int32(beforeQuestions)
+	asked := 0
 
 	for _, event := range screen.Timeline(d) {
 		t := turn{Delegation: d, Time: metav1.NewTime(event.Time), Event: &event, order: order}
@@ -146,9 +147,12 @@ func eventTurns(d *v1alpha1.Delegation) []turn {
 		case screen.EventAsked:
 			if event.Earlier == nil {
 				order = afterQuestions
+				asked++
 				continue
 			}
 			t.Reply = &event.Earlier.Reply
+		case screen.EventClosed:
+			t.order = d.Status.Questions[asked-1].Number + 1 // the stable sort keeps it before the next question
 		case screen.EventSent:
 			if d.Spec.Continues != nil && event.Text == "" {
 				continue

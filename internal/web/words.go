@@ -96,8 +96,9 @@ func introduceReply(author string) string {
 	return author + " replied "
 }
 
-func describeLatest(d *v1alpha1.Delegation) string {
-	return screen.DescribeLatest(d, time.Now())
+func describeLatest(d *v1alpha1.Delegation, ahead map[string]int) string {
+	_, isQueued := ahead[d.Name]
+	return screen.DescribeLatest(d, isQueued, time.Now())
 }
 
 // LastError explains why the latest attempt or lookup has failed.

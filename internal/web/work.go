@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -79,13 +80,15 @@ func matchesSearch(d *v1alpha1.Delegation, query url.Values) bool {
 		return false
 	}
 
-	search := strings.ToLower(strings.TrimSpace(query.Get("q")))
-	if search == "" {
+	words := strings.Fields(strings.ToLower(query.Get("q")))
+	if len(words) == 0 {
 		return true
 	}
 
-	text := d.Name + " " + d.Spec.AgentRef.Name + " " + strings.Join(strings.Fields(leadText(d)), " ")
-	return strings.Contains(strings.ToLower(text), search)
+	texts := []string{d.Name, d.Spec.AgentRef.Name, leadText(d), d.Status.Summary, state.StatusMessage(d)}
+	text := strings.ToLower(strings.Join(texts, " "))
+
+	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
 }
 
 // paginate keeps only the rows of the given page, counting from 1, or of the nearest page that exists.

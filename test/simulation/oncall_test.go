@@ -90,7 +90,7 @@ func (w *world) help(key objectKey, helped map[string]time.Time) {
 	}
 
 	helped[situation] = time.Now()
-	if isReplyCommand(command) && state.WindowNote(d) != "" && state.IsPastNotAfter(d, time.Now()) {
+	if isReplyCommand(command) && state.WindowNote(d, time.Now()) != "" && state.IsPastNotAfter(d, time.Now()) {
 		// This is the remedy that a refused reply names.
 		w.run(`kubectl patch delegation -n %s %s -p '{"spec":{"notAfter":"2100-01-01T00:00:00Z"}}'`, d.Namespace, d.Name)
 	}

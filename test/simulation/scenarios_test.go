@@ -85,6 +85,7 @@ func allScenarios() map[string]func(*world) {
 		migrationScenarios,
 		readScenarios,
 		unsentScenarios,
+		remedyScenarios,
 		newestCallScenarios,
 		pollScenarios,
 		pushScenarios,

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -51,11 +52,17 @@ func TestStatements(t *testing.T) {
 			}
 		})
 	}
+
+	for name, day := range awkwardDays {
+		t.Run(name, func(t *testing.T) {
+			play(t, *seedFlag, func(w *world) { w.readDuring(day) }).failIfBroken(t, *seedFlag)
+		})
+	}
 }
 
 // readDuring checks the statements about all objects, again and again, until the work of a scenario has ended.
 func (w *world) readDuring(scenario func(*world)) {
-	r := reader{w: w, reported: map[violation]bool{}}
+	r := reader{w: w, reported: map[violation]bool{}, lacked: map[types.UID][]string{}}
 	ctx, stop := context.WithCancel(w.t.Context())
 	var reading sync.WaitGroup
 	reading.Go(func() { wait.UntilWithContext(ctx, func(context.Context) { r.read() }, readInterval) })
@@ -71,6 +78,8 @@ func (w *world) readDuring(scenario func(*world)) {
 type reader struct {
 	w        *world
 	reported map[violation]bool
+	// lacked has the failed members of each summary, as they were when it was last seen unsent.
+	lacked map[types.UID][]string
 }
 
 func (r reader) expect(holds bool, p promise, format string, args ...any) {
@@ -97,6 +106,9 @@ func (r reader) read() {
 			r.checkReply(d)
 			r.checkNextStep(d, index)
 			r.checkWait(d)
+			r.checkBatch(d, index)
+			r.checkWindow(d)
+			r.checkEnd(d)
 		}
 		r.checkSchedules(namespace, index)
 	}
@@ -215,6 +227,8 @@ func (r reader) checkSchedules(namespace string, index []*v1alpha1.Delegation) {
 
 		isLate := time.Since(s.Status.NextScheduleTime.Time) > noticeWithin
 		r.expect(!isLate, promiseStatement, "%s is on schedule, but its next run is in the past", s.Name)
+
+		r.checkRunsEnd(s, runs)
 
 		unsent := slices.DeleteFunc(runs, func(d *v1alpha1.Delegation) bool {
 			return d.Status.Phase.Finished() || d.Spec.Attempted || time.Since(d.CreationTimestamp.Time) < noticeWithin

@@ -4,6 +4,7 @@
 package agentclient
 
 import (
+	"iter"
 	"net/http"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/sse"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
@@ -142,11 +144,25 @@ func (r *response) isHTML() bool {
 	return strings.HasPrefix(strings.ToLower(r.header.Get("Content-Type")), "text/html")
 }
 
+// scanEvents yields the data of each non-empty server-sent event, including an unterminated last one.
+func scanEvents(stream string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		events := sse.NewReader(strings.NewReader(stream), len(stream)+1)
+		for {
+			data, err := events.Next()
+			isStopped := data != "" && !yield(data)
+			if isStopped || err != nil {
+				return
+			}
+		}
+	}
+}
+
 // selectEvent returns the event that stands for a whole stream: the last one with a task, or else the last one with a
 // message, or else the first. An error that follows other events doesn't prove that the request was refused.
 func selectEvent(stream string) (gjson.Result, error) {
 	var first, lastMessage, lastTask gjson.Result
-	for data := range scanEvents(strings.NewReader(stream), len(stream)+1) {
+	for data := range scanEvents(stream) {
 		event, err := decode.ParseJSON(data)
 		if err != nil {
 			continue

@@ -194,6 +194,6 @@ func makeEachCall(t *testing.T, client *Client) map[string]wire.Result {
 		"SendMessage": send(t, client),
 		"GetTask":     client.GetTask(t.Context(), "t-1"),
 		"CancelTask":  client.CancelTask(t.Context(), "t-1"),
-		"Subscribe":   client.Subscribe(t.Context(), "t-1", func() {}),
+		"Subscribe":   client.Subscribe(t.Context(), "t-1", func(wire.Event) {}),
 	}
 }

@@ -327,11 +327,15 @@ func (c *Client) FindInTask(ctx context.Context, taskID, messageID string) wire.
 	if slices.Contains(result.Task.History, messageID) {
 		return result
 	}
-	if slices.Contains(result.Task.OtherTasksHistory, messageID) || !c.hasFullHistory(result.Task) {
-		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
-	}
 
-	return wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
+	absent := wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
+	if slices.Contains(result.Task.OtherTasksHistory, messageID) || !c.hasFullHistory(result.Task) {
+		absent.Code = wire.CodeHistoryMissing
+	}
+	if result.Task.State.Interrupted() {
+		absent.Searched = result.Task
+	}
+	return absent
 }
 
 // FindOpenTask searches the query's context for an unfinished task of another message. Notable outcomes are:

@@ -82,7 +82,7 @@ func TestSDKAgentsUnderstandSubscriptions(t *testing.T) {
 			task := requireTask(t, send(t, client))
 			waitForState(t, client, task.ID, v1alpha1.TaskStateCompleted)
 
-			result := client.Subscribe(t.Context(), task.ID, func() {})
+			result := client.Subscribe(t.Context(), task.ID, func(wire.Event) {})
 
 			// The task has ended, which these agents report with an error or with an empty stream.
 			understood := []wire.Outcome{wire.Absent, wire.Refused, wire.Accepted}

@@ -4,16 +4,18 @@
 package agentclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
-	"iter"
 	"net/http"
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2apb/v1"
+	"github.com/tidwall/gjson"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/sse"
@@ -24,17 +26,19 @@ const (
 	// streamIdle is how long a stream may be silent. It exceeds the 15 to 60 seconds after which servers and proxies
 	// commonly send a keep-alive comment or close the connection.
 	streamIdle = 2 * time.Minute
-	// maxEventBytes limits an event, because streams reserve no memory. A larger event ends the stream.
+	// maxEventBytes limits an event, because streams reserve no memory. The rest of a larger event is skipped.
 	maxEventBytes = maxFreeBytes
+	// maxSkippedBytes ends a stream whose event doesn't end.
+	maxSkippedBytes = 4 * maxResponseBytes
 )
 
 // Subscribe streams a task's events (A2A 1.0, section 3.1.6) until ctx is done, the client is closed or the stream
-// ends. It calls notify when the stream opens, and for every event except artifact updates. An event is only a hint to
-// poll the task: streams lose, repeat and reorder events, and may end cleanly while the task is still running.
+// ends. It calls notify when the stream opens, and for every event. An event is only a hint to poll the task:
+// streams lose, repeat and reorder events, and may end cleanly while the task is still running.
 //
 // The outcome is Accepted if a stream was opened, with an empty code if it also ended cleanly. Any other outcome is the
 // agent's error, before or on the stream. Absent is unreliable: agents also report it for tasks that aren't running.
-func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) wire.Result {
+func (c *Client) Subscribe(ctx context.Context, taskID string, notify func(wire.Event)) wire.Result {
 	req, err := c.encode(ctx, &a2a.SubscribeToTaskRequest{ID: a2a.TaskID(taskID)})
 	if err != nil {
 		return classifyEncodingError(err)
@@ -75,8 +79,8 @@ func (c *Client) Subscribe(ctx context.Context, taskID string, notify func()) wi
 
 // stream receives the events of one subscription.
 type stream struct {
-	// notify tells the subscriber to poll the task.
-	notify func()
+	// notify passes an event to the subscriber.
+	notify func(wire.Event)
 	// keepAlive resets the idle timeout.
 	keepAlive func()
 	// opened is true once the agent has accepted the subscription.
@@ -87,20 +91,46 @@ type stream struct {
 // empty result if the stream ends cleanly.
 func (s *stream) receiveHTTP(req *request, body io.Reader) string {
 	s.opened = true
-	s.notify()
+	s.notify(wire.Event{})
 
-	for data := range scanEvents(s.reader(body), maxEventBytes) {
-		event := parseBody(req, response{status: http.StatusOK, body: data}).payload
-		if !event.Exists() {
-			return data
+	events := sse.NewReader(s.reader(body), maxEventBytes)
+	for {
+		data, err := events.Next()
+		if errors.Is(err, sse.ErrTooLarge) {
+			err = s.skipEvent(events, data)
+			data = ""
 		}
 
-		if !decode.HasArtifactUpdate(event) {
-			s.notify()
+		if data != "" {
+			payload := parseBody(req, response{status: http.StatusOK, body: data}).payload
+			if !payload.Exists() {
+				return data
+			}
+
+			event := decode.Event(payload)
+			event.Bytes = len(data)
+			s.notify(event)
+		}
+
+		if errors.Is(err, io.EOF) {
+			return "{}"
+		}
+		if err != nil {
+			return ""
 		}
 	}
+}
 
-	return "{}"
+// skipEvent keeps the stream open after an oversized event, because opening another would send the whole task again.
+func (s *stream) skipEvent(events *sse.Reader, beginning string) error {
+	skipped, err := events.Skip(maxSkippedBytes)
+
+	event := decode.Event(gjson.Parse(beginning))
+	event.Bytes = len(beginning) + skipped
+	event.IsOversized = true
+	s.notify(event)
+
+	return err
 }
 
 // receiveGRPC reads events, and returns the status that ended the stream, or nil if it ended cleanly.
@@ -109,7 +139,7 @@ func (s *stream) receiveGRPC(call grpc.ClientStream) error {
 	header, _ := call.Header()
 	if header != nil {
 		s.opened = true
-		s.notify()
+		s.notify(wire.Event{})
 	}
 
 	for {
@@ -122,10 +152,16 @@ func (s *stream) receiveGRPC(call grpc.ClientStream) error {
 			return err
 		}
 
-		if event.GetArtifactUpdate() == nil {
-			s.notify()
-		}
+		s.notify(readGRPCEvent(&event))
 	}
+}
+
+func readGRPCEvent(event *a2apb.StreamResponse) wire.Event {
+	state := cmp.Or(event.GetStatusUpdate().GetStatus(), event.GetTask().GetStatus()).GetState()
+	isRunning := state == a2apb.TaskState_TASK_STATE_WORKING || state == a2apb.TaskState_TASK_STATE_SUBMITTED
+	isArtifact := event.GetArtifactUpdate() != nil
+
+	return wire.Event{Bytes: proto.Size(event), IsArtifact: isArtifact, MaySettle: !isRunning && !isArtifact}
 }
 
 // reader returns a reader that resets the idle timeout whenever bytes arrive.
@@ -137,26 +173,4 @@ func (s *stream) reader(from io.Reader) io.Reader {
 		}
 		return n, err
 	})
-}
-
-// scanEvents yields the data of each non-empty server-sent event, including an unterminated last one. If reading fails
-// or an event exceeds maxBytes, it ends by yielding "".
-func scanEvents(from io.Reader, maxBytes int) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		events := sse.NewReader(from, maxBytes)
-		for {
-			data, err := events.Next()
-			if data != "" && !yield(data) {
-				return
-			}
-
-			if errors.Is(err, io.EOF) {
-				return
-			}
-			if err != nil {
-				yield("")
-				return
-			}
-		}
-	}
 }

@@ -204,7 +204,7 @@ func TestStreamEnds(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 
-		result := connect(t, agent).Subscribe(ctx, "t-1", cancel)
+		result := connect(t, agent).Subscribe(ctx, "t-1", func(wire.Event) { cancel() })
 
 		checkOutcome(t, result, wire.Accepted, "Canceled")
 	})
@@ -212,7 +212,7 @@ func TestStreamEnds(t *testing.T) {
 	t.Run("when its client is closed", func(t *testing.T) {
 		client := connect(t, agent)
 
-		result := client.Subscribe(t.Context(), "t-1", client.Close)
+		result := client.Subscribe(t.Context(), "t-1", func(wire.Event) { client.Close() })
 
 		checkOutcome(t, result, wire.Accepted, "Canceled")
 	})
@@ -263,7 +263,30 @@ func TestGRPCStreamUsesTheConfiguredDialer(t *testing.T) {
 }
 
 // Events are only hints to read the task, so a large one isn't worth its memory.
-func TestLargeEventEndsTheStream(t *testing.T) {
+func TestOversizedEventIsSkipped(t *testing.T) {
+	event := func(result string) string { return `data: {"jsonrpc":"2.0","id":"x","result":` + result + "}\n\n" }
+	parts := `"parts":[{"text":"` + strings.Repeat("x", 3*maxEventBytes) + `"}]`
+	agent := serve(t, func(w http.ResponseWriter, _ received) {
+		writeEvents(w,
+			event(`{"artifactUpdate":{"artifact":{`+parts+`}}}`),
+			event(`{"statusUpdate":{"status":{"state":"TASK_STATE_WORKING","message":{`+parts+`}}}}`),
+			event(`{"statusUpdate":{"status":{"state":"TASK_STATE_COMPLETED"}}}`))
+	})
+
+	var got []wire.Event
+	result := connect(t, agent).Subscribe(t.Context(), "t-1", func(event wire.Event) {
+		event.Bytes /= maxEventBytes
+		got = append(got, event)
+	})
+
+	checkOutcome(t, result, wire.Accepted, "")
+	want := []wire.Event{{}, {Bytes: 3, IsArtifact: true, IsOversized: true}, {Bytes: 3, IsOversized: true}, {MaySettle: true}}
+	if !slices.Equal(got, want) {
+		t.Errorf("the events are %+v, want %+v", got, want)
+	}
+}
+
+func TestEventThatCannotBeSkippedEndsTheStream(t *testing.T) {
 	t.Run("an endless event over HTTP", func(t *testing.T) {
 		agent := serve(t, func(w http.ResponseWriter, _ received) {
 			writeEvents(w)
@@ -295,7 +318,11 @@ func subscribe(t *testing.T, client *Client) (result wire.Result, notifications 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*streamIdle)
 	defer cancel()
 
-	result = client.Subscribe(ctx, "t-1", func() { notifications++ })
+	result = client.Subscribe(ctx, "t-1", func(event wire.Event) {
+		if !event.IsArtifact {
+			notifications++
+		}
+	})
 	if ctx.Err() != nil {
 		t.Fatalf("the stream is still open after %s, want it to end", 10*streamIdle)
 	}

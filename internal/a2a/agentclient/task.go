@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/tidwall/gjson"
 
 	"github.com/delegation-dev/delegation-operator/internal/a2a/decode"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
@@ -30,19 +31,24 @@ func (c *Client) GetTask(ctx context.Context, taskID string) wire.Result {
 	return result
 }
 
-// GetProgress reads a running task with only the latest message of its history, which shows whether it has moved on. If
-// the task asks or has ended, or the agent refuses that request, it returns the result of GetTask instead.
-func (c *Client) GetProgress(ctx context.Context, taskID string) wire.Result {
-	result := c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: new(1)})
+// GetProgress reads a task with only the latest message of its history, which shows whether it has moved on. known is
+// the question that the caller has already read whole, if any. If the task asks any other or has ended, or the agent
+// refuses that request, it returns the result of GetTask instead.
+func (c *Client) GetProgress(ctx context.Context, taskID string, known wire.QuestionMark) wire.Result {
+	length := 1
+	if !known.NeedsHistory() {
+		length = 0 // the latest message may be a large result
+	}
+	result := c.callTask(ctx, taskID, &a2a.GetTaskRequest{ID: a2a.TaskID(taskID), HistoryLength: &length})
 
 	task := result.Task
-	if refusesParams(result) || isTooLarge(result) {
+	if refusesParams(result) || (isTooLarge(result) && task == nil) {
 		return c.GetTask(ctx, taskID)
 	}
 	if task == nil {
 		return result
 	}
-	if task.State.Terminal() || task.State.Interrupted() {
+	if task.State.Terminal() || (task.State.Interrupted() && task.QuestionMark() != known) {
 		return c.GetTask(ctx, taskID)
 	}
 
@@ -54,6 +60,18 @@ func (c *Client) GetProgress(ctx context.Context, taskID string) wire.Result {
 	task.Shortened = true
 	task.HistoryIncomplete = true
 	return result
+}
+
+// GetTranscript reads a task's conversation without its artifacts, for a task whose files make it too large. Only a
+// listing can leave those out. The result has no task unless it is among the first tasks of its context.
+func (c *Client) GetTranscript(ctx context.Context, taskID, contextID string) wire.Result {
+	return c.callWithHistory(func(length *int) wire.Result {
+		params := &a2a.ListTasksRequest{ContextID: contextID, PageSize: pageSizes[0], HistoryLength: length}
+
+		return c.call(ctx, params, func(page gjson.Result) wire.Result {
+			return decode.TaskWithTranscript(decode.ListedTask(page, taskID), taskID)
+		})
+	})
 }
 
 // getWholeHistory reads an ended task again, without a historyLength, because the evidence of its work may be in the

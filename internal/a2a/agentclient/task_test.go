@@ -104,7 +104,7 @@ func TestGetProgress(t *testing.T) {
 				writeBody(w, r, rpcResult(`{"id":"t-1","status":{"state":"`+tc.state+`"},`+history+`}`))
 			})
 
-			task := requireTask(t, connect(t, agent).GetProgress(t.Context(), "t-1"))
+			task := requireTask(t, connect(t, agent).GetProgress(t.Context(), "t-1", wire.QuestionMark{}))
 
 			assert.Same(t, "messages", len(task.History), tc.wantMessages)
 			assert.Same(t, "Shortened", task.Shortened, tc.wantMessages == 1)

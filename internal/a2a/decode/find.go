@@ -10,6 +10,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/a2a/rawjson"
+	"github.com/delegation-dev/delegation-operator/internal/a2a/wire"
 )
 
 // Agents and gateways nest a result in various ways. This file finds it, without decoding its content.
@@ -24,9 +25,22 @@ func HasAgentMessage(value gjson.Result) bool {
 	return findObject(value, func(o rawjson.Object) bool { return isAgentMessage(o, "") }) != nil
 }
 
-// HasArtifactUpdate reports whether the event of a stream contains an artifact update.
-func HasArtifactUpdate(event gjson.Result) bool {
-	return findObject(event, isArtifactUpdate) != nil
+// Event decodes the event of a stream, which may be truncated. The caller sets its size.
+func Event(event gjson.Result) wire.Event {
+	if findObject(event, isArtifactUpdate) != nil {
+		return wire.Event{IsArtifact: true}
+	}
+
+	stateOf := func(o rawjson.Object) v1alpha1.TaskState {
+		status := o.Object("status")
+		if o.Has("statusUpdate") {
+			status = o.Object("statusUpdate").Object("status")
+		}
+		return decodeState(status.Get("state"))
+	}
+	state := stateOf(findObject(event, func(o rawjson.Object) bool { return stateOf(o) != "" }))
+
+	return wire.Event{MaySettle: state != v1alpha1.TaskStateWorking && state != v1alpha1.TaskStateSubmitted}
 }
 
 // PeekTask returns the ID and the state of the task in a value, which may be truncated. Both are empty if there is no

@@ -38,6 +38,19 @@ func Page(payload gjson.Result) (tasks []wire.Task, nextToken string, result wir
 	return tasks, strings.Clone(page.Text("nextPageToken")), result
 }
 
+// ListedTask returns the task with the given ID in a ListTasks response. It doesn't exist if the page lacks that task.
+func ListedTask(payload gjson.Result, taskID string) gjson.Result {
+	var listed gjson.Result
+	pageObject(payload).ForEach("tasks", func(value gjson.Result) bool {
+		if rawjson.AsObject(value).Text("id") == taskID {
+			listed = value
+		}
+		return !listed.Exists()
+	})
+
+	return listed
+}
+
 // pageMembers are the normalized member names of a ListTasks response.
 var pageMembers = []string{"tasks", "nextpagetoken", "pagesize", "totalsize"}
 

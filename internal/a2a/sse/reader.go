@@ -24,6 +24,8 @@ type Reader struct {
 	line bytes.Buffer
 	// afterCR is true if the last byte was a CR. Peeking for its LF instead could block at the end of an event.
 	afterCR bool
+	// inLine is true if the last read has stopped inside a line.
+	inLine bool
 }
 
 // NewReader returns a Reader that accepts lines and events of up to maxBytes. It buffers, so it may read past an event.
@@ -34,13 +36,13 @@ func NewReader(stream io.Reader, maxBytes int) *Reader {
 // Next returns the data of the next event that has a data field, without surrounding white space.
 //
 // At the end of the stream it returns io.EOF, together with the data of an unterminated last event, if any. The
-// standard discards such an event, because it may be truncated.
+// standard discards such an event, because it may be truncated. With ErrTooLarge it returns the beginning of the data.
 func (r *Reader) Next() (string, error) {
 	var data strings.Builder
 	for {
 		line, err := r.readLine()
 		atEOF := errors.Is(err, io.EOF)
-		if err != nil && !atEOF {
+		if err != nil && !atEOF && !errors.Is(err, ErrTooLarge) {
 			return "", err
 		}
 
@@ -48,8 +50,8 @@ func (r *Reader) Next() (string, error) {
 			data.Write(bytes.TrimPrefix(value, []byte(" ")))
 			data.WriteByte('\n')
 		}
-		if data.Len() > r.maxBytes {
-			return "", ErrTooLarge
+		if data.Len() > r.maxBytes || r.inLine {
+			return strings.TrimSpace(data.String()), ErrTooLarge
 		}
 
 		endsEvent := len(line) == 0 && data.Len() > 0
@@ -59,9 +61,30 @@ func (r *Reader) Next() (string, error) {
 	}
 }
 
+// Skip discards the rest of the event for which Next has returned ErrTooLarge, and returns the size of that rest. It
+// returns ErrTooLarge itself if the event continues beyond maxBytes.
+func (r *Reader) Skip(maxBytes int) (int, error) {
+	for skipped := 0; skipped <= maxBytes; {
+		beginsLine := !r.inLine
+		line, err := r.readLine()
+		skipped += len(line) + 1
+
+		if err != nil && !errors.Is(err, ErrTooLarge) {
+			return skipped, err
+		}
+		if beginsLine && len(line) == 0 {
+			return skipped, nil
+		}
+	}
+
+	return maxBytes, ErrTooLarge
+}
+
 // readLine returns the bytes before the next LF, CR LF, CR or read error. They are valid until the next call.
 func (r *Reader) readLine() ([]byte, error) {
 	r.line.Reset()
+	r.inLine = false
+
 	for r.line.Len() <= r.maxBytes {
 		b, err := r.stream.ReadByte()
 		if err != nil {
@@ -80,5 +103,6 @@ func (r *Reader) readLine() ([]byte, error) {
 		r.line.WriteByte(b)
 	}
 
-	return nil, ErrTooLarge
+	r.inLine = true
+	return r.line.Bytes(), ErrTooLarge
 }

@@ -51,9 +51,9 @@ func TestReader(t *testing.T) {
 			want:    []string{""},
 			wantErr: ErrTooLarge,
 		},
-		"an event over the limit is an error": {
+		"an event over the limit is an error, and has its beginning": {
 			stream:  strings.Repeat("data: a\n", 10),
-			want:    []string{""},
+			want:    []string{strings.Repeat("a\n", 8) + "a"},
 			wantErr: ErrTooLarge,
 		},
 	}

@@ -28,6 +28,9 @@ type Call struct {
 	LastRound int
 	// AskedForApproval is true if the framework has asked for the call's approval, and so reports a refusal itself.
 	AskedForApproval bool
+	// Guarded is true if the framework has withheld the call for that approval, so that it returns only if it has run. A
+	// tool that asks by itself also returns after a rejection.
+	Guarded bool
 
 	// Arguments is the JSON of the call's arguments. They can be large and private, so only a transcript has them.
 	Arguments []byte

@@ -70,6 +70,7 @@ func mergeReports(reports []ToolReport) []Call {
 		next := report.Call
 		next.FirstTurn = next.Turn
 		next.FirstPosition = next.Position
+		next.Guarded = next.Stage == CallAwaitingApproval && next.Error
 		if next.Name == "" {
 			continue
 		}
@@ -124,6 +125,8 @@ func (c Call) advance(next Call) Call {
 		next.Arguments = c.Arguments
 	}
 	next.AskedForApproval = c.AskedForApproval || c.Stage == CallAwaitingApproval
+	next.Guarded = next.Guarded || c.Guarded
+	c.Guarded = next.Guarded
 
 	if c.Stage == CallAwaitingApproval {
 		hasRun := next.Stage == CallReturned && c.Turn < next.Turn

@@ -52,6 +52,8 @@ type Profile struct {
 
 	// ReportsAllWork is true if the agent does no work outside the calls that its tasks' histories show.
 	ReportsAllWork bool
+	// LeavesWorkToCard is true if the spec leaves ReportsAllWork to the agent's card.
+	LeavesWorkToCard bool
 	// ChoosesContextIDs is true if the agent, rather than the operator, chooses contextIds.
 	ChoosesContextIDs bool
 	// Suspended is true if no task may start.

@@ -63,12 +63,16 @@ type Result struct {
 	Bytes int
 	// Task is the task that the agent returned, if any. For a refused reply, it is the task that the reply was sent to.
 	Task *Task
+	// Searched is the waiting task in which SearchTask hasn't found the message.
+	Searched *Task
 	// OtherTaskIDs holds the ids of duplicate tasks for the same message, or of the new task that a reply started.
 	OtherTaskIDs []string
 	// CandidateTaskIDs holds some of the tasks in the message's own context, if a lookup finds that none shows it.
 	CandidateTaskIDs []string
 	// StoreID is the store that the card names, if the call was CheckCard and the card names one.
 	StoreID string
+	// ReportsAllWork is true if the call was CheckCard, and the card declares that all work happens in reported calls.
+	ReportsAllWork bool
 
 	// DirectMessage is the text of the Message that the agent returned instead of a task, if it did.
 	DirectMessage *string

@@ -51,7 +51,7 @@ func (t *openTask) eagerIntervalAt(now time.Time) time.Duration {
 	age := now.Sub(t.runningSince)
 	young := min(max(age/4, firstEagerInterval), steadyEagerInterval)
 
-	return max(young, age/agePerInterval, t.pause)
+	return max(young, age/agePerInterval, t.pause())
 }
 
 // eagerInterval returns the shortest interval that the budgets of a task's agent and of the manager allow.

@@ -112,20 +112,30 @@ func isRunning(state v1alpha1.TaskState) bool {
 	return !state.Terminal() && !state.Interrupted()
 }
 
+// urgency tells whether a poll may be paced and shortened, if the task is large.
+type urgency int
+
+const (
+	// routine polls are both.
+	routine urgency = iota
+	// mayHaveChanged follows a hint that doesn't say what has happened, such as a push notification.
+	mayHaveChanged
+	// needsWholeTask follows the announcement of a question or an end.
+	needsWholeTask
+)
+
 // openTask is the Planner's state for one tracked task.
 type openTask struct {
 	Task
+	cost
 
 	// nextPoll is when the next poll is due.
 	nextPoll time.Time
 	// lastPoll is when the last poll finished.
 	lastPoll time.Time
-	// lastPollTook is how long the last poll took.
-	lastPollTook time.Duration
-	// pause is the time between two polls that the cost of the last one calls for.
-	pause time.Duration
-	// large is true once a poll has returned more than maxSmallTaskBytes.
-	large bool
+	// urgency is that of the next poll, and urgentSince is when a hint last raised or renewed it.
+	urgency     urgency
+	urgentSince time.Time
 	// runningSince is when the task was first tracked, or was last seen to continue after a question.
 	runningSince time.Time
 	// lastHint is when the last hint arrived.
@@ -183,12 +193,13 @@ func (p *Planner) Track(latest Task) time.Time {
 
 	if latest.RelayedHint != "" && latest.RelayedHint != task.lastRelayedHint {
 		task.lastRelayedHint = latest.RelayedHint
-		p.hint(task)
+		p.hint(task, task.urgencyOfBareHint())
 	}
 
 	newlyAwaited := latest.JobsQueued && !task.JobsQueued
 	if newlyAwaited && !latest.State.Interrupted() {
-		soon := p.Clock.Now().Add(latest.minInterval())
+		now := p.Clock.Now()
+		soon := now.Add(max(latest.minInterval(), task.pace(now)))
 		if soon.Before(task.nextPoll) {
 			task.nextPoll = soon
 		}
@@ -247,7 +258,7 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 
 	now := p.Clock.Now()
 	task.lastPoll = now
-	task.recordCost(now.Sub(started), result)
+	task.recordPoll(now.Sub(started), result)
 
 	failed := result.Task == nil
 	if !failed {
@@ -266,9 +277,16 @@ func (p *Planner) Polled(uid types.UID, started time.Time, result wire.Result) {
 	}
 
 	interval = p.addJitter(uid, interval)
+	if !failed {
+		interval = max(interval, task.pace(now))
+	}
+
+	if task.urgentSince.Before(started) {
+		task.urgency = routine
+	}
 	if !task.lastHint.Before(started) {
 		// A hint arrived during the poll, so the response may predate the change.
-		interval = task.hintInterval()
+		interval = task.hintInterval(task.urgency, now)
 	}
 	task.nextPoll = now.Add(max(interval, result.RetryAfter))
 }
@@ -328,6 +346,8 @@ func (p *Planner) PollAt(uid types.UID, at time.Time) {
 
 	if task, ok := p.tasks[uid]; ok {
 		task.nextPoll = at
+		task.urgency = max(task.urgency, mayHaveChanged)
+		task.question = wire.QuestionMark{} // the status may lack what the last poll has read
 	}
 }
 
@@ -338,7 +358,7 @@ func (p *Planner) Hint(uid types.UID) {
 	defer p.mu.Unlock()
 
 	if task, ok := p.tasks[uid]; ok {
-		p.hint(task)
+		p.hint(task, task.urgencyOfBareHint())
 		return
 	}
 
@@ -348,12 +368,25 @@ func (p *Planner) Hint(uid types.UID) {
 	p.hinted[uid] = true
 }
 
+// urgencyOfBareHint leaves it to an open stream to announce a question or an end.
+func (t *openTask) urgencyOfBareHint() urgency {
+	if t.streaming() {
+		return routine
+	}
+	return mayHaveChanged
+}
+
 // hint brings the next poll forward as far as hintInterval allows.
-func (p *Planner) hint(task *openTask) {
+func (p *Planner) hint(task *openTask, hint urgency) {
 	now := p.Clock.Now()
 	task.lastHint = now
+	if hint != routine {
+		task.urgency = max(task.urgency, hint)
+		task.urgentSince = now
+		task.question = wire.QuestionMark{} // a reply may have found another question
+	}
 
-	earliest := task.lastPoll.Add(task.hintInterval())
+	earliest := task.lastRead().Add(task.hintInterval(hint, now))
 	if !earliest.After(now) {
 		earliest = now
 	}
@@ -362,6 +395,14 @@ func (p *Planner) hint(task *openTask) {
 		task.nextPoll = earliest
 		p.Enqueue(task.Name, earliest.Sub(now))
 	}
+}
+
+// lastRead returns the time from which the next poll is paced.
+func (t *openTask) lastRead() time.Time {
+	if t.large && t.lastPoll.IsZero() {
+		return t.runningSince
+	}
+	return t.lastPoll
 }
 
 // Forget stops tracking a Delegation's task and closes its stream.

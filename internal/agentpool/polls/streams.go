@@ -65,7 +65,7 @@ func (p *Planner) mustDelayStream(task *openTask) bool {
 	started := p.ctx != nil
 	backingOff := p.Clock.Now().Before(task.streamRetryAt) || p.pausedAgents[task.AgentID]
 	// The end of a stream is a hint, and the resulting poll may show that the task has ended too.
-	pollPending := task.lastHint.After(task.lastPoll)
+	pollPending := task.lastHint.After(task.lastPoll) && (task.urgency != routine || !task.large)
 
 	return !started || backingOff || pollPending
 }
@@ -85,14 +85,14 @@ func (t *openTask) closeStream() {
 // without holding p.mu.
 func (p *Planner) runStream(ctx context.Context, task *openTask, snapshot Task) {
 	var firstEvent time.Time
-	result := subscribe(ctx, snapshot, func() {
+	result := subscribe(ctx, snapshot, func(event wire.Event) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 
 		if firstEvent.IsZero() {
 			firstEvent = p.Clock.Now()
 		}
-		p.hint(task)
+		p.observeEvent(task, event)
 	})
 
 	p.mu.Lock()
@@ -121,12 +121,38 @@ func (p *Planner) runStream(ctx context.Context, task *openTask, snapshot Task) 
 
 	// The task may have changed just as the stream ended.
 	if p.isTracked(task) {
-		p.hint(task)
+		p.hint(task, urgencyAfterStream(result))
 	}
 }
 
+// observeEvent postpones a routine poll if the task has grown, and takes any event but an artifact for a hint.
+func (p *Planner) observeEvent(task *openTask, event wire.Event) {
+	task.recordEvent(event)
+
+	paced := task.lastRead().Add(task.pace(p.Clock.Now()))
+	if task.urgency == routine && paced.After(task.nextPoll) {
+		task.nextPoll = paced
+	}
+
+	if event.MaySettle {
+		p.hint(task, needsWholeTask)
+	} else if !event.IsArtifact {
+		p.hint(task, routine)
+	}
+}
+
+// urgencyAfterStream takes an agent that has ended or refused a stream to mean that the task has ended or asks. After
+// any other failure, the next stream shows that.
+func urgencyAfterStream(result wire.Result) urgency {
+	hasEndedCleanly := result.Outcome == wire.Accepted && result.Code == ""
+	if hasEndedCleanly || result.Outcome == wire.Refused || result.Outcome == wire.Absent {
+		return needsWholeTask
+	}
+	return routine
+}
+
 // subscribe waits for the agent's rate limit, and then blocks until the stream ends.
-func subscribe(ctx context.Context, task Task, onEvent func()) wire.Result {
+func subscribe(ctx context.Context, task Task, onEvent func(wire.Event)) wire.Result {
 	caller := task.Limiter.NewCaller(task.Name.Namespace)
 	defer caller.Release()
 

@@ -22,6 +22,13 @@ const (
 	maxRecovery  = 10 * time.Minute
 	// minRecoveryRate is the lowest limit that is assumed.
 	minRecoveryRate rate = 60
+
+	// A refusal that no other has preceded for refusalMemory may have another cause than a limit, such as a rollout of
+	// an ingress. The rate then doubles whenever passesPerDoubling requests have passed, until the recovery ends after
+	// maxDoublings. Another refusal confirms the limit.
+	refusalMemory     = 2 * maxRecovery
+	passesPerDoubling = 3
+	maxDoublings      = 4
 )
 
 // hiddenLimit is what an agent's responses suggest about a rate limit.
@@ -42,21 +49,71 @@ type hiddenLimit struct {
 	recoveryRate  rate
 	// lastWait is when a request of the recovery last had to wait, or else the end of the limitWindow.
 	lastWait time.Time
+
+	// lastRefusal is the time of the latest 429 or 503.
+	lastRefusal time.Time
+	// isConfirmed is true if another refusal has preceded that one.
+	isConfirmed bool
+	// isRisky is true if the next one could leave a message in doubt.
+	isRisky bool
+	// doublings is how often the rate has doubled, and passes counts the requests since.
+	doublings, passes int
 }
 
-func (h *hiddenLimit) observe(status int, now time.Time) {
+func (h *hiddenLimit) observe(status int, canReplay bool, now time.Time) {
 	if status != http.StatusTooManyRequests && status < http.StatusInternalServerError {
 		h.passed = h.passedAt(now) + 1
 		h.lastPassed = now
+		h.observePass(status, now)
 		return
 	}
 
 	h.optionalResume = now.Add(optionalPause)
+	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
+		h.observeRefusal(now)
+		h.isRisky = status == http.StatusServiceUnavailable && !canReplay
+	}
 
 	// A message can be repeated after a 429. A 503, with which nginx enforces a limit, leaves it in doubt.
 	if status == http.StatusServiceUnavailable {
 		h.jobsResume = h.lastOptional.Add(limitWindow)
 		h.beginRecovery(now)
+	}
+}
+
+// observeRefusal ends the rise, and begins a recovery anew if the rate had risen.
+func (h *hiddenLimit) observeRefusal(now time.Time) {
+	if h.doublings > 0 && h.rateAt(now) != 0 {
+		h.recoveryRate = max(minRecoveryRate, min(h.recoveryRate<<h.doublings, rate(h.passedAt(now)))/2)
+	}
+
+	hasEndedEarly := h.doublings > maxDoublings
+	if hasEndedEarly {
+		h.recoveryStart = time.Time{}
+	}
+
+	h.isConfirmed = now.Sub(h.lastRefusal) < refusalMemory
+	h.lastRefusal = now
+	h.doublings = 0
+	h.passes = 0
+}
+
+// observePass lets the rate rise after a single refusal. If another would be risky, each rate has to last for a minute.
+func (h *hiddenLimit) observePass(status int, now time.Time) {
+	hasResponse := status != 0
+	if !hasResponse || h.isConfirmed || h.rateAt(now) == 0 {
+		return
+	}
+
+	needed := passesPerDoubling
+	if h.isRisky {
+		needed = int(h.recoveryRate) << h.doublings
+	}
+
+	h.passes++
+	if h.passes >= needed {
+		h.doublings++
+		h.passes = 0
 	}
 }
 
@@ -78,7 +135,7 @@ func (h *hiddenLimit) passedAt(now time.Time) float64 {
 
 func (h *hiddenLimit) rateAt(now time.Time) rate {
 	isCalm := now.Sub(h.lastWait) >= recoveryCalm
-	if isCalm || now.Sub(h.recoveryStart) >= maxRecovery {
+	if isCalm || h.doublings > maxDoublings || now.Sub(h.recoveryStart) >= maxRecovery {
 		return 0
 	}
 	return h.recoveryRate
@@ -100,7 +157,15 @@ func (c *Caller) RecordStatus(status int) {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
 
-	c.limiter.hidden.observe(status, time.Now())
+	c.limiter.hidden.observe(status, c.limiter.canReplay, time.Now())
+}
+
+// HasDeclaredLimit is false if the Caller can only be waiting because of a recovery.
+func (c *Caller) HasDeclaredLimit() bool {
+	c.limiter.mu.Lock()
+	defer c.limiter.mu.Unlock()
+
+	return c.limiter.declared != 0
 }
 
 // RemainingJobPause returns how long a job's message should wait, because optional requests have just met a 503.

@@ -155,3 +155,49 @@ func recordPassed(caller *Caller, requests int) {
 		caller.RecordStatus(http.StatusOK)
 	}
 }
+
+func TestTimeForAHundredRequestsAfterARefusal(t *testing.T) {
+	const unavailable = http.StatusServiceUnavailable
+
+	for name, tc := range map[string]struct {
+		refusals        []int
+		canReplay       bool
+		atLeast, atMost time.Duration
+	}{
+		"is seconds after one 429":                            {refusals: []int{http.StatusTooManyRequests}, atMost: 10 * time.Second},
+		"is seconds after one 503, if the agent deduplicates": {refusals: []int{unavailable}, canReplay: true, atMost: 10 * time.Second},
+		"is over a minute if another 503 could leave a message in doubt": {
+			refusals: []int{unavailable},
+			atLeast:  time.Minute,
+			atMost:   100 * time.Second,
+		},
+		"keeps to the assumed limit once a second refusal has confirmed it": {
+			refusals:  []int{unavailable, unavailable},
+			canReplay: true,
+			atLeast:   100 * time.Second,
+			atMost:    2 * time.Minute,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				limiter := NewLimiter(0)
+				limiter.SetCanReplay(tc.canReplay)
+				caller := limiter.NewCaller("books")
+				for _, status := range tc.refusals {
+					caller.RecordStatus(status)
+					caller.Pause(0)
+				}
+
+				began := time.Now()
+				for range 100 {
+					spend(t, caller)
+					caller.RecordStatus(http.StatusOK)
+				}
+
+				if took := time.Since(began); took < tc.atLeast || took > tc.atMost {
+					t.Errorf("the requests took %s, want %s to %s", took, tc.atLeast, tc.atMost)
+				}
+			})
+		})
+	}
+}

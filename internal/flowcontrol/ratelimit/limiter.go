@@ -40,6 +40,8 @@ type Limiter struct {
 	tokens fair.Queue[*token]
 	// declared is the RemoteAgent's limit.
 	declared rate
+	// canReplay is true if the agent deduplicates, so that a 503 leaves no message in doubt for long.
+	canReplay bool
 	// hidden is what the responses suggest if no limit is declared.
 	hidden hiddenLimit
 	// pauses has the end of each namespace's latest pause, in which it begins no call.
@@ -95,6 +97,23 @@ func (l *Limiter) SetLimit(perMinute int) {
 	l.declared = rate(perMinute)
 }
 
+// SetCanReplay records whether the agent deduplicates its messages.
+func (l *Limiter) SetCanReplay(canReplay bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	l.canReplay = canReplay
+}
+
+// cooldownLocked returns how long a spent token takes to return now. A rising rate keeps its number of tokens, because
+// the callers in the queue have asked for one of that many.
+func (l *Limiter) cooldownLocked() time.Duration {
+	if l.declared != 0 {
+		return l.declared.cooldown()
+	}
+	return l.rateLocked().cooldown() >> l.hidden.doublings
+}
+
 // rateLocked returns the limit that applies now.
 func (l *Limiter) rateLocked() rate {
 	return cmp.Or(l.declared, l.hidden.rateAt(time.Now()))
@@ -146,7 +165,7 @@ func (l *Limiter) spend(t *token) bool {
 
 	valid := t.expiry.Stop()
 	if valid {
-		t.expiry.Reset(l.rateLocked().cooldown())
+		t.expiry.Reset(l.cooldownLocked())
 	}
 
 	return valid

@@ -23,14 +23,15 @@ func NeedsPolls(d *v1alpha1.Delegation) bool {
 	return !d.Status.State.Terminal() || record.IsStoring(d)
 }
 
-// MayShortenPoll reports whether a poll may leave out the history of d's task. Only a job's running task qualifies, and
-// only while no unfinished reply has claimed its question, since the history shows whether that reply has arrived.
+// MayShortenPoll reports whether a poll may leave out the history of d's task. Only a job's task qualifies, while it
+// runs or waits for a user. It doesn't once a reply has claimed its question, whose arrival only the history shows.
 func MayShortenPoll(d *v1alpha1.Delegation, related outbox.Related) bool {
 	state := d.Status.State
 	isRunning := state != "" && !state.Terminal() && !state.Interrupted()
 	awaitsReply := related.ClaimingReply != nil && !related.ClaimingReply.Lifecycle.IsFinished()
+	onlyWaits := d.Status.OpenQuestion() != nil && d.Status.Delivery.Cancellation == ""
 
-	return d.Spec.Continues == nil && isRunning && !awaitsReply
+	return d.Spec.Continues == nil && (isRunning || onlyWaits) && !awaitsReply
 }
 
 // MayHaveChangedTask reports whether a reply's update calls for a poll by its job.

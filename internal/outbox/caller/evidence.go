@@ -51,7 +51,10 @@ func readEvidence(job *v1alpha1.Delegation, result *outbox.CallResult) *outbox.E
 		FailsBeforeWork:        response.FailsBeforeWork(),
 		EndsWithFailureByData:  response.EndsWithFailureByData(),
 		ProceedsAfterRejection: response.ProceedsAfterRejection(),
+		ReplyCount:             response.ReplyCount(),
+		DecisionCount:          response.DecisionCount(),
 	}
+	evidence.RejectedSuccess = expect.FindRejectedSuccess(evidence.Tools, response)
 
 	expected := job.Spec.Expect
 	if expected == nil {

@@ -37,6 +37,7 @@ func ApplyAttempt(d *v1alpha1.Delegation, call outbox.Call, attempt record.Attem
 		Retry:         call.Retry,
 		Resolution:    call.Resolution,
 		Outcome:       stored.Outcome,
+		Conversation:  stored.Conversation.With(call.EarlierSecrets),
 		EarlierFormat: stored.EarlierFormat,
 	})
 }

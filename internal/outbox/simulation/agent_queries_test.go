@@ -132,10 +132,14 @@ func (a *fakeAgent) searchTask(taskID string, query wire.Query) wire.Result {
 		return result
 	}
 
+	absent := wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
 	if !a.plan.showsHistory {
-		return wire.Result{Outcome: wire.Absent, Code: wire.CodeHistoryMissing}
+		absent.Code = wire.CodeHistoryMissing
 	}
-	return wire.Result{Outcome: wire.Absent, Code: wire.CodeMessageNotFound}
+	if result.Task.State.Interrupted() {
+		absent.Searched = result.Task
+	}
+	return absent
 }
 
 // getTask shows a task, perhaps as it was a moment ago: snapshots come late and out of order.

@@ -40,6 +40,7 @@ func (s *sim) checkWrite(write *writeRequest, old, next *v1alpha1.Delegation, ch
 		s.checkEndKept(write.attempt, old)
 		s.checkUnsentSinceBackup(write.attempt, old)
 		s.checkAttemptAfterSuccess(write.attempt, old)
+		s.checkAttemptAfterDone(write.attempt, old)
 	case verbPrepare:
 		s.checkJournaledEnd(old, write.step.(outbox.Update))
 	case verbRetry:

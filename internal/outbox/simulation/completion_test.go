@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -19,10 +20,15 @@ func (s *sim) completesUnreliably() bool {
 	return s.seed%17 == 4 && !s.plan.scripted
 }
 
-// maySkipQuestion may let another run complete the task while it is still asking its latest question.
+// hasOtherClient reports whether questions may be answered at the agent, whose reports are reliable.
+func (s *sim) hasOtherClient() bool {
+	return s.seed%17 == 9 && !s.plan.scripted
+}
+
+// maySkipQuestion may let another run or client complete the task while it is still asking its latest question.
 func (t *fakeTask) maySkipQuestion() {
 	s := t.agent.sim
-	if !s.completesUnreliably() || !s.chance(30) {
+	if (!s.completesUnreliably() && !s.hasOtherClient()) || !s.chance(30) {
 		return
 	}
 
@@ -75,7 +81,7 @@ func (a *fakeAgent) confirm(operation wire.Operation, result wire.Result) wire.R
 func (s *sim) checkCompletion(old, next *v1alpha1.Delegation) {
 	task := s.taskOf(next)
 	completes := old.Status.Phase != v1alpha1.PhaseCompleted && next.Status.Phase == v1alpha1.PhaseCompleted
-	if !s.completesUnreliably() || !completes || task == nil {
+	if (!s.completesUnreliably() && !s.hasOtherClient()) || !completes || task == nil {
 		return
 	}
 
@@ -89,6 +95,8 @@ func (s *sim) checkCompletion(old, next *v1alpha1.Delegation) {
 		s.violate(promiseEvidence, "%s completes, and its task %s is %s", next.Name, task.id, state)
 	}
 	if question := old.Status.OpenQuestion(); task.skippedQuestion && question != nil && question.Reply == nil {
-		s.violate(promiseEvidence, "%s completes, and its question has no reply", next.Name)
+		if s.completesUnreliably() || !strings.Contains(next.Status.Summary, "closed without a reply") {
+			s.violate(promiseEvidence, "%s completes, and its question has no reply", next.Name)
+		}
 	}
 }

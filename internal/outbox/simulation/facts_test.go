@@ -15,6 +15,8 @@ import (
 // groundTruth is what really happened to a Delegation, whatever its status says. A restore removes the attempts and retries that came
 // after the backup, and a forced retry discards the earlier attempts. Only the agents' ledger still has them.
 type groundTruth struct {
+	// doneBeforeRetry is the resolution that a user has written while the job's retry was unsent.
+	doneBeforeRetry *v1alpha1.Resolution
 	// manifest is the spec as a user wrote it.
 	manifest v1alpha1.DelegationSpec
 	// inputVersion is the version of its ConfigMap; 0 while there is none.

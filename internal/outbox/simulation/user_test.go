@@ -97,6 +97,7 @@ func (s *sim) reactToFailure(id int, job *v1alpha1.Delegation) {
 	if canBeOverruled(job) {
 		s.planOverrule(id)
 	}
+	s.planDoneDuringRetry(id, job)
 
 	isBetweenTasks := job.Status.Phase.Retryable() || job.Status.Reason() == v1alpha1.ReasonRetrying
 	if isBetweenTasks && s.chance(s.plan.editPercent/2) {

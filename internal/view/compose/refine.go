@@ -29,9 +29,6 @@ func Refine(d, target *v1alpha1.Delegation) {
 	d.Spec.ActiveDeadlineSeconds = cmp.Or(d.Spec.ActiveDeadlineSeconds, target.Spec.ActiveDeadlineSeconds)
 
 	d.Spec.Output = *target.Spec.Output.DeepCopy()
-	if d.Spec.Output.Store == v1alpha1.OutputConfigMap {
-		d.Spec.Output.Store = "" // a manifest omits the default
-	}
 }
 
 // refinementName returns the nth candidate for the name of a job's refinement, from 1. The refinements of JOB-refine-2

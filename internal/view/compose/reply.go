@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -55,6 +56,8 @@ type Question struct {
 	Warnings []string
 	// Request specifies what a reply consists of.
 	forms.Request
+	// WindowClosed is true if the job's window has ended, so that the operator sends only a rejection.
+	WindowClosed bool
 	// Reply is the reply that the agent has or may still get; nil if there is none.
 	Reply *v1alpha1.Delegation
 
@@ -102,6 +105,7 @@ func ReadQuestion(
 
 	q := &Question{Delegation: d, Number: stored.Number, Digest: stored.Digest, Repeated: stored.Repeated}
 	q.FromHistory = stored.Internal.Fingerprint.History != ""
+	q.WindowClosed = state.IsWindowClosed(d, time.Now())
 	q.readParts(ctx, results.NewReader(c, bucket, namespace), stored)
 	q.readRequest(stored)
 	q.readText()
@@ -255,8 +259,16 @@ func (q *Question) Check(digest string) error {
 		return fmt.Errorf("%w: %s has no open question with the digest %s", ErrChanged, d.Name, digest)
 	case q.Reply != nil:
 		return q.repliedError()
+	case hasQuestionExpired(d):
+		return fmt.Errorf("the question of %s has expired, and %w", d.Name, ErrEnded)
 	}
 	return nil
+}
+
+// hasQuestionExpired doesn't wait for the status to show that, because no manager may be running.
+func hasQuestionExpired(job *v1alpha1.Delegation) bool {
+	expiry := state.QuestionExpiry(job)
+	return !expiry.IsZero() && !time.Now().Before(expiry)
 }
 
 func (q *Question) repliedError() error {
@@ -310,6 +322,10 @@ func (q *Question) Build(a forms.Answer, d v1alpha1.Delegation) (_ *v1alpha1.Del
 	d.Spec.Message, err = q.Encode(a)
 	if err != nil {
 		return nil, err
+	}
+
+	if q.WindowClosed && !frameworks.IsRejection(d.Spec.Message) {
+		return nil, errors.New("nothing was sent: " + state.WindowNote(q.Delegation, time.Now()))
 	}
 
 	d.Name = q.freeName

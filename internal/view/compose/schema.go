@@ -110,6 +110,13 @@ func compileSchema(source string) *jsonschema.Schema {
 	return schema
 }
 
+// formatExamples describes the formats of JSON Schema that are easy to type in another way.
+var formatExamples = map[string]string{
+	"date":      "a date such as 2026-12-31",
+	"time":      "a time such as 14:30:00+01:00",
+	"date-time": "a date and time such as 2026-12-31T14:30:00+01:00",
+}
+
 // findViolation returns the first rule that a value violates, or "". The schema may be nil.
 func findViolation(field forms.Field, schema *jsonschema.Schema, value any) string {
 	if schema == nil {
@@ -134,6 +141,9 @@ func findViolation(field forms.Field, schema *jsonschema.Schema, value any) stri
 	keyword := strings.Join(violation.ErrorKind.KeywordPath(), "/")
 	if keyword == "type" {
 		return describeType(field)
+	}
+	if example := formatExamples[field.Keyword("format")]; keyword == "format" && example != "" {
+		return "the form asks for " + example
 	}
 	if limit := field.Limit(keyword); limit != "" {
 		return "the form asks for " + limit

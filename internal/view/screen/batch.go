@@ -5,6 +5,7 @@ package screen
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -15,50 +16,89 @@ import (
 // maxNamedMembers is how many jobs of a batch a [Batch] names.
 const maxNamedMembers = 10
 
-// Batch is the current state of the jobs whose results a job joins.
+// Batch is the state of the jobs whose results a job joins: as they are until it is sent, and then as they were.
 type Batch struct {
 	// Progress is a text such as "17 of 20 done, 2 failed".
 	Progress string
-	// NotDone names the first jobs that haven't completed, and More counts the others.
+	// Caption introduces NotDone.
+	Caption string
+	// NotDone names the first jobs without a result, beginning with those that have ended. More counts the others.
 	NotDone []string
 	More    int
 }
 
-// ReadBatch returns the zero Batch unless a job waits for its batch, or a member has failed. find returns a job by its
-// name, or nil.
+// ReadBatch returns the zero Batch unless a job waits for its batch, or a member lacks a result. find returns a job by
+// its name, or nil.
 func ReadBatch(d *v1alpha1.Delegation, find func(name string) *v1alpha1.Delegation) Batch {
 	batch := d.Spec.Message.ResultsOf()
 	if batch == nil {
 		return Batch{}
 	}
 
-	var done, failed, missing int
-	var notDone []string
-	for _, name := range batch.Delegations {
-		member := find(name)
-		switch {
-		case member == nil:
-			missing++
-		case !record.IsFinished(member):
-			notDone = append(notDone, name)
-		case member.Status.Phase == v1alpha1.PhaseCompleted:
-			done++
-		default:
-			failed++
-			notDone = append(notDone, name)
-		}
+	leftOut, isSent := sentWithout(d)
+	if !isSent {
+		return readCurrentBatch(d, find)
 	}
-	if failed == 0 && !state.WaitsForJobs(d) {
+	if len(leftOut) == 0 {
 		return Batch{}
 	}
 
-	progress := fmt.Sprintf("%d of %d done, %d failed", done, len(batch.Delegations), failed)
+	total := len(batch.Delegations)
+	return newBatch(fmt.Sprintf("sent with %d of %d results", total-len(leftOut), total), "left out", leftOut)
+}
+
+// sentWithout returns the jobs whose results a message has left out. It returns false if the message is unsent, or if
+// an earlier release has sent it.
+func sentWithout(d *v1alpha1.Delegation) ([]string, bool) {
+	job := record.Read(d)
+	if job.IsUnsent() {
+		return nil, false
+	}
+	return job.LeftOut()
+}
+
+func readCurrentBatch(d *v1alpha1.Delegation, find func(name string) *v1alpha1.Delegation) Batch {
+	batch := d.Spec.Message.ResultsOf()
+
+	missing := 0
+	names := map[state.Member][]string{}
+	for _, name := range batch.Delegations {
+		if job := find(name); job != nil {
+			member := state.MemberOf(job)
+			names[member] = append(names[member], name)
+		} else {
+			missing++
+		}
+	}
+
+	failed := names[state.MemberFailed]
+	withoutText := names[state.MemberWithoutText]
+	waits := state.WaitsForJobs(d)
+	if len(failed) == 0 && !waits {
+		return Batch{}
+	}
+
+	done := len(names[state.MemberJoinable])
+	progress := fmt.Sprintf("%d of %d done", done, len(batch.Delegations))
+	if len(failed) > 0 || len(withoutText) == 0 {
+		progress += fmt.Sprintf(", %d failed", len(failed))
+	}
+	if len(withoutText) > 0 {
+		progress += fmt.Sprintf(", %d ended without a text", len(withoutText))
+	}
 	if missing > 0 {
 		progress += fmt.Sprintf(", %d not found", missing)
 	}
+	if waits && len(failed)+len(withoutText) > int(batch.MaxFailed) {
+		progress += fmt.Sprintf(", but only %d may lack a result", batch.MaxFailed)
+	}
 
+	return newBatch(progress, "not done", slices.Concat(failed, withoutText, names[state.MemberUnfinished]))
+}
+
+func newBatch(progress, caption string, notDone []string) Batch {
 	named := min(len(notDone), maxNamedMembers)
-	return Batch{Progress: progress, NotDone: notDone[:named], More: len(notDone) - named}
+	return Batch{Progress: progress, Caption: caption, NotDone: notDone[:named], More: len(notDone) - named}
 }
 
 // String returns the batch as one line, which is empty for the zero Batch.
@@ -71,5 +111,5 @@ func (b Batch) String() string {
 	if b.More > 0 {
 		names += fmt.Sprintf(" and %d more", b.More)
 	}
-	return b.Progress + "; not done: " + names
+	return b.Progress + "; " + b.Caption + ": " + names
 }

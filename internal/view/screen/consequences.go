@@ -46,15 +46,18 @@ func ConsequenceOfCancel(job *v1alpha1.Delegation) Consequence {
 	}
 }
 
-// ConsequenceOfDone describes marking a finished job as done.
+// ConsequenceOfDone describes marking a failed job as done.
 func ConsequenceOfDone(job *v1alpha1.Delegation) Consequence {
 	check := "Check first that the work of the job " + job.Name + " was done."
-	results := "It has no main result, so a job that waits for that will be rejected."
+	results := "It has no main result, so a job that waits for that will be rejected, and a summary will lack it."
 	if job.Status.FindArtifact("") != nil {
 		results = "It keeps its results, and jobs that wait for them continue."
 	}
 
 	c := Consequence{Effects: []string{check + " Nothing is sent, and it ends as Completed. This is final.", results}}
+	if !record.IsFinished(job) {
+		c.Effects = append(c.Effects, "Its retry is dropped, unless that has reached the agent meanwhile.")
+	}
 	if record.HasRejection(&job.Status) {
 		c.Warning = "a reply has rejected one of this job's questions"
 	}

@@ -44,12 +44,12 @@ func Elapsed(d *v1alpha1.Delegation, now time.Time) string {
 
 // ListSummary returns [state.Summary], preceded by the time at which an open question expires.
 func ListSummary(d *v1alpha1.Delegation, now time.Time) string {
-	expiry := state.QuestionExpiry(d)
-	if expiry.IsZero() || !state.HasOpenQuestion(d) {
+	limits := state.QuestionLimits(d)
+	if len(limits) == 0 || !state.HasOpenQuestion(d) {
 		return state.Summary(d)
 	}
 
-	return join(" ", "(expires at "+Time(expiry, now)+")", state.Summary(d))
+	return join(" ", "("+limits[0].Lead(now)+" "+Time(limits[0].Time, now)+")", state.Summary(d))
 }
 
 // DescribeCreation returns what a Delegation's author did, such as "replied". existing holds its relatives by name.

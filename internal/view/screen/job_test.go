@@ -47,7 +47,7 @@ func TestListsSayWhenAQuestionExpires(t *testing.T) {
 
 	const want = "(expires at 13:00:00 UTC) Sure?"
 	assert.Contains(t, "the plugin's list", List(all(job), ListOptions{Now: noon}), want)
-	assert.Equal(t, "the web UI's list", DescribeLatest(&job.d, noon), want)
+	assert.Equal(t, "the web UI's list", DescribeLatest(&job.d, false, noon), want)
 }
 
 func TestDescribeOmitsTheIDsOfADK(t *testing.T) {

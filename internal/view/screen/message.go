@@ -36,8 +36,8 @@ func describeMessage(d *v1alpha1.Delegation) string {
 		text = "“" + Line(*parts[at].Text, maxQuoted) + "”"
 		otherParts--
 	}
-	if batch := d.Spec.Message.ResultsOf(); batch != nil {
-		results = DescribeBatch(batch)
+	if d.Spec.Message.ResultsOf() != nil {
+		results = DescribeBatch(d)
 		otherParts--
 	}
 	if otherParts > 0 || len(parts) == 0 {
@@ -47,16 +47,19 @@ func describeMessage(d *v1alpha1.Delegation) string {
 	return join(" and ", text, results, others)
 }
 
-// DescribeBatch returns a text such as "the results of 200 jobs (a, b, c, …; 3 may fail)".
-func DescribeBatch(batch *v1alpha1.ResultsReference) string {
+// DescribeBatch returns a text such as "the results of 200 jobs (a, b, c, …; 3 may fail)". d must have a resultsOf.
+func DescribeBatch(d *v1alpha1.Delegation) string {
 	const maxNames = 3
 
+	batch := d.Spec.Message.ResultsOf()
 	names := batch.Delegations
 	details := strings.Join(names[:min(len(names), maxNames)], ", ")
 	if len(names) > maxNames {
 		details += ", …"
 	}
-	if batch.MaxFailed > 0 {
+	if leftOut, _ := sentWithout(d); len(leftOut) > 0 {
+		details += fmt.Sprintf("; %d left out", len(leftOut))
+	} else if batch.MaxFailed > 0 {
 		details += fmt.Sprintf("; %d may fail", batch.MaxFailed)
 	}
 

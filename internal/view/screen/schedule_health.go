@@ -12,6 +12,7 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
+	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -29,6 +30,7 @@ type Health struct {
 func ScheduleHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation, now time.Time) Health {
 	ready := meta.FindStatusCondition(s.Status.Conditions, v1alpha1.ConditionReady)
 	holdUp := describeHoldUp(s, runs)
+	piledUp := piledUpRuns(s, runs)
 
 	switch {
 	case s.Spec.Suspend:
@@ -40,10 +42,15 @@ func ScheduleHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation,
 		return Health{Kind: "Warning", Label: "Overdue", Cause: cause}
 	case meta.IsStatusConditionFalse(s.Status.Conditions, v1alpha1.ConditionReady):
 		return Health{Kind: "Warning", Label: "Needs attention", Cause: ready.Message}
+	case s.Status.Internal.AgentProblem != "":
+		return Health{Kind: "Warning", Label: "Agent unavailable", Cause: describeAgentProblem(s)}
 	case holdUp != "":
 		return Health{Kind: "Warning", Label: "Runs are held up", Cause: holdUp}
 	case areRunsReplaced(s, runs):
 		return Health{Kind: "Warning", Label: "Runs don't finish", Cause: "the last runs were canceled by their successors"}
+	case len(piledUp) > 1:
+		cause := fmt.Sprintf("%d runs have started since any has ended, beginning with %s", len(piledUp), piledUp[0])
+		return Health{Kind: "Warning", Label: "Runs don't finish", Cause: cause}
 	case lastRunFailed(s, runs):
 		return Health{Kind: "Failed", Label: "Last run failed"}
 	case hasWaitingRun(runs):
@@ -53,6 +60,50 @@ func ScheduleHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation,
 	default:
 		return Health{Kind: "Completed", Label: "On schedule"}
 	}
+}
+
+func describeAgentProblem(s *v1alpha1.DelegationSchedule) string {
+	agent := qualifiedAgentName(s.Spec.Template.Spec.AgentRef, s.Namespace)
+	problem := SpellReason(string(s.Status.Internal.AgentProblem))
+
+	return fmt.Sprintf("runs wait, because the RemoteAgent %s can't take a job (%s)", agent, problem)
+}
+
+// piledUpRuns names the unfinished runs that were created since a run last ended, oldest first. It returns none if any
+// run asks, because they may all be waiting for that reply.
+func piledUpRuns(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) []string {
+	if slices.ContainsFunc(runs, state.IsAsking) {
+		return nil
+	}
+
+	lastEnd := s.Status.LastSuccessfulTime // that run may have been deleted
+	for _, run := range runs {
+		end := run.Status.CompletionTime
+		if run.Spec.Continues == nil && end != nil && (lastEnd == nil || lastEnd.Before(end)) {
+			lastEnd = end
+		}
+	}
+
+	var names []string
+	for _, run := range slices.Backward(runs) {
+		isUnfinishedRun := run.Spec.Continues == nil && !run.Status.Phase.Finished()
+		if isUnfinishedRun && !run.CreationTimestamp.Before(lastEnd) {
+			names = append(names, run.Name)
+		}
+	}
+	return names
+}
+
+// ScheduleNotes returns what a user should know about a schedule besides its health.
+func ScheduleNotes(s *v1alpha1.DelegationSchedule) []string {
+	var notes []string
+	if v1alpha1.ReadyReason(s.Status.Conditions) == v1alpha1.ReasonFailureLimitReached {
+		notes = append(notes, "to resume it, correct the schedule, or fix the cause and retry a failed run")
+	}
+	if warning := schedule.DescribeUnknownPlaceholder(s.Status.Internal.UnknownPlaceholder); warning != "" {
+		notes = append(notes, warning)
+	}
+	return notes
 }
 
 // describeHoldUp names the run that delays the next one, or else the latest run if it can't make progress.

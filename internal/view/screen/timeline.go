@@ -25,6 +25,8 @@ const (
 	EventFound   = "found"
 	EventAsked   = "asked"
 	EventReplied = "replied"
+	// EventClosed follows a question that the task has left without a reply.
+	EventClosed  = "closed"
 	EventRetried = "retried"
 	// EventDecided is a user's resolution or retry that has taken effect, and EventRequest one that hasn't.
 	EventDecided = "decided"
@@ -73,6 +75,9 @@ func rawTimeline(d *v1alpha1.Delegation) []Event {
 	events = append(events, deliveryEvents(d)...)
 	for i := range d.Status.Questions {
 		events = append(events, questionEvents(&d.Status.Questions[i])...)
+		if wasClosedElsewhere(d, i) {
+			events = append(events, newEvent(time.Time{}, EventClosed, closedElsewhere))
+		}
 	}
 
 	events = addOutcome(events, d)
@@ -146,6 +151,17 @@ func questionEvents(q *v1alpha1.Question) []Event {
 		return []Event{asked}
 	}
 	return []Event{asked, replyEvent(q.Reply)}
+}
+
+const closedElsewhere = "the question was closed at the agent, without a reply from this cluster"
+
+// wasClosedElsewhere reports whether a task has continued after one of its questions, although that has no reply.
+func wasClosedElsewhere(d *v1alpha1.Delegation, index int) bool {
+	status := &d.Status
+	isLatest := index == len(status.Questions)-1
+	hasContinued := status.State == v1alpha1.TaskStateWorking || status.State == v1alpha1.TaskStateCompleted
+
+	return status.Questions[index].Reply == nil && (!isLatest || hasContinued)
 }
 
 func replyEvent(reply *v1alpha1.Reply) Event {

@@ -41,7 +41,8 @@ func insertResolution(events []Event, d *v1alpha1.Delegation, resolution *v1alph
 
 func precedesRetry(d *v1alpha1.Delegation, resolution *v1alpha1.ResolutionStatus) bool {
 	retry := record.Read(d).Retry
-	return retry.Number > 0 && resolution.Attempt <= retry.EarlierAttempts
+	mayBeRetried := resolution.Action != v1alpha1.ResolutionDone
+	return mayBeRetried && retry.Number > 0 && resolution.Attempt <= retry.EarlierAttempts
 }
 
 // currentResolutions returns the applied resolutions that no retry has followed, oldest first.
@@ -53,6 +54,15 @@ func currentResolutions(d *v1alpha1.Delegation) []v1alpha1.ResolutionStatus {
 
 	all := append(slices.Clone(delivery.EarlierResolutions), *delivery.Resolution)
 	return slices.DeleteFunc(all, func(r v1alpha1.ResolutionStatus) bool { return precedesRetry(d, &r) })
+}
+
+// CurrentDecision returns the latest resolution that has taken effect, unless a retry has followed it. It may be empty.
+func CurrentDecision(d *v1alpha1.Delegation) v1alpha1.ResolutionAction {
+	current := currentResolutions(d)
+	if len(current) == 0 {
+		return ""
+	}
+	return current[len(current)-1].Action
 }
 
 // requestEvents returns what the spec asks for, and the operator hasn't carried out. It names no author,

@@ -16,8 +16,8 @@ import (
 
 // This file puts a Delegation's state into plain words, for readers who don't know the API's phases and reasons.
 
-// previewWidth is the width of a summary or a result in a list, in columns.
-const previewWidth = 200
+// PreviewWidth is the width of a summary or a result in a list, in columns.
+const PreviewWidth = 200
 
 // Author returns the user or the schedule that created a job, or "" if neither is recorded.
 func Author(d *v1alpha1.Delegation) string {
@@ -93,20 +93,27 @@ func mirrorsTask(d *v1alpha1.Delegation) bool {
 
 // SummaryLine returns [ListSummary] as one short line.
 func SummaryLine(d *v1alpha1.Delegation, now time.Time) string {
-	return Line(ListSummary(d, now), previewWidth)
+	return Line(ListSummary(d, now), PreviewWidth)
 }
 
 // DescribeLatest returns status.summary, followed by the beginning of the result if there is one.
-func DescribeLatest(d *v1alpha1.Delegation, now time.Time) string {
+func DescribeLatest(d *v1alpha1.Delegation, isQueued bool, now time.Time) string {
+	if !isQueued && IsIgnored(d, now) {
+		return "no manager has responded"
+	}
 	summary := SummaryLine(d, now)
 
-	result := cmp.Or(stripMarkup(d.Status.Result.Preview), d.Status.StateMessage)
 	completed := d.Status.Reason() == v1alpha1.ReasonCompleted && !state.IsMarkedDone(d)
+	if completed && d.Status.HasExpired() {
+		return join("; ", summary, "results expired")
+	}
+
+	result := cmp.Or(stripMarkup(d.Status.Result.Preview), d.Status.StateMessage)
 	if !completed || result == "" {
 		return summary
 	}
 
-	return strings.TrimSpace(summary + " “" + Line(result, previewWidth) + "”")
+	return strings.TrimSpace(summary + " “" + Line(result, PreviewWidth) + "”")
 }
 
 var commonMarkup = regexp.MustCompile("(?m)^#+ |\\*\\*(\\w[^*]*)\\*\\*|`([^`]+)`")
@@ -139,5 +146,5 @@ func DescribeAgentWithoutQuestion(reply *v1alpha1.Delegation) string {
 	if reply != nil && state.NeedsDecision(reply) {
 		return "may or may not have the reply"
 	}
-	return "has no open question"
+	return "· this job has no open question" // its task may have one, of which the operator knows nothing
 }

@@ -20,6 +20,8 @@ func Actions(d *v1alpha1.Delegation) []string {
 	switch {
 	case d.Spec.Continues != nil, d.Spec.Cancel, record.Read(d).HasPendingDone():
 		return nil
+	case !record.IsFinished(d) && CanMarkFailureDone(d):
+		return []string{ActionCancel, ActionDone}
 	case !record.IsFinished(d):
 		return []string{ActionCancel}
 	case IsResultMissing(d) && CanMarkFailureDone(d):

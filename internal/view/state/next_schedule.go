@@ -29,6 +29,9 @@ func NextScheduleSteps(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1
 	if run := runToActOn(runs, reason); run != nil {
 		return runSteps(p, run, all)
 	}
+	if s.Status.Internal.AgentProblem != "" && s.AgentKey().Namespace == s.Namespace && !s.Spec.Suspend {
+		return []Step{{"Check the agent", p.Kubectl("delegation agent describe", s.Namespace, s.AgentKey().Name)}}
+	}
 	if s.Spec.Suspend {
 		return []Step{{"Resume the schedule", p.Kubectl("patch delegationschedule", s.Namespace, s.Name) + resumeFlags}}
 	}
@@ -45,7 +48,8 @@ func NextScheduleSteps(p Prompt, s *v1alpha1.DelegationSchedule, runs, all []*v1
 
 func stoppedScheduleSteps(p Prompt, s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) []Step {
 	var steps []Step
-	if failed := slices.IndexFunc(runs, record.CanRetry); failed >= 0 {
+	hasFailed := func(run *v1alpha1.Delegation) bool { return record.CanRetry(run) || IsResultMissing(run) }
+	if failed := slices.IndexFunc(runs, hasFailed); failed >= 0 {
 		steps = append(steps, Step{"Find the cause in the last failed run", p.Command("describe", runs[failed])})
 	}
 

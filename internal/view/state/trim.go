@@ -52,10 +52,12 @@ func trimMetadata(d *v1alpha1.Delegation) {
 		d.Finalizers = []string{v1alpha1.DeliveryFinalizer}
 	}
 
-	// The journal shows whether a failed job is waiting for a retry, and whether a job is being sent.
+	// The journal shows whether a failed job is waiting for a retry, whether a job is being sent, and whether a user has
+	// retried it after its window.
+	isUnfinishedRetry := d.Status.Delivery.Retry > 0 && !d.Status.Phase.Finished()
 	journal, hasJournal := d.Annotations[v1alpha1.JournalAnnotation]
 	d.Annotations = nil
-	if hasJournal && (d.Status.Phase.Retryable() || d.Status.StartTime == nil) {
+	if hasJournal && (d.Status.Phase.Retryable() || d.Status.StartTime == nil || isUnfinishedRetry) {
 		d.Annotations = map[string]string{v1alpha1.JournalAnnotation: journal}
 	}
 }

@@ -16,7 +16,7 @@ func hasCallInDoubt(job *v1alpha1.Delegation) bool {
 	return slices.ContainsFunc(job.Status.Tools, func(tool v1alpha1.ToolStatus) bool { return tool.InDoubt > 0 })
 }
 
-// CanMarkFailureDone reports whether the user can resolve a finished job as Done.
+// CanMarkFailureDone reports whether the user can resolve a failed job as Done, which drops an unsent retry.
 func CanMarkFailureDone(d *v1alpha1.Delegation) bool {
 	return record.Read(d).CanOverrule()
 }

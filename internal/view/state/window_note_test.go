@@ -22,8 +22,11 @@ func TestOnlyAQuestionOfAJobWithBothTimesNamesItsWindow(t *testing.T) {
 	job.Status.State = v1alpha1.TaskStateInputRequired
 	job.Status.Questions = []v1alpha1.Question{{Number: 1}}
 	job.Spec.NotAfter = end
-	assert.Same(t, "the note without notBefore", WindowNote(job), "")
+	assert.Same(t, "the note without notBefore", WindowNote(job, start.Time), "")
 
 	job.Spec.NotBefore = start
-	assert.Contains(t, "the note", WindowNote(job), "window ends at 2027-01-09 04:00:00 UTC")
+	assert.Contains(t, "the note", WindowNote(job, start.Time), "window ends at 2027-01-09 04:00:00 UTC")
+
+	later := end.In(time.FixedZone("CET", 3600))
+	assert.Contains(t, "the later note", WindowNote(job, later), "closed at 2027-01-09 05:00:00 CET", "only be rejected")
 }

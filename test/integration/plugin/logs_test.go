@@ -201,6 +201,30 @@ func TestLogsHideTheSecretsOfAConversation(t *testing.T) {
 	})
 }
 
+func TestLogsHideTheSecretOfADeletedJobOfTheConversation(t *testing.T) {
+	t.Parallel()
+	s := cluster.Space(t)
+	agent := startNarrator(t, s)
+	s.Create(s.Secret("bank", map[string]string{"pin": "hunter2", "user": "anna"}))
+	requireOutput(t, s, "create pay --agent finance --text Pay --from-secret bank/pin", exitSuccess)
+	s.AwaitPhase("pay", v1alpha1.PhaseWorking)
+	agent.say("Paid with hunter2")
+	agent.end("TASK_STATE_COMPLETED")
+	s.AwaitPhase("pay", v1alpha1.PhaseCompleted)
+
+	agent.end("TASK_STATE_WORKING")
+	requireOutput(t, s, "refine pay --name again --text Again", exitSuccess)
+	s.AwaitPhase("again", v1alpha1.PhaseWorking)
+	s.Kubectl("delete", "delegation", "pay")
+
+	ran := expectOutput(t, s, "logs again --yes", exitSuccess, "Paid with (redacted)")
+	expectCount(t, ran.Output, "hunter2", 0)
+
+	s.Kubectl("patch", "secret", "bank", "-p", `{"data": {"pin": null}}`)
+	ran = expectOutput(t, s, "logs again --yes", exitSuccess, `secret "bank" has changed`)
+	expectCount(t, ran.Output, "hunter2", 0)
+}
+
 func TestLogsHideTheTextsIfAReplyThatMayHaveUsedASecretIsGone(t *testing.T) {
 	t.Parallel()
 

@@ -4,12 +4,14 @@
 package web
 
 import (
+	"net/http"
 	"testing"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
 func TestPagesSayWhenAJobStarts(t *testing.T) {
@@ -27,4 +29,19 @@ func TestPagesSayWhenAJobStarts(t *testing.T) {
 	for _, page := range []string{"work", "conversation/change"} {
 		awaitPage(t, link(page), `starts <time datetime="2130-01-07T02:00:00Z">`, `no later than <time datetime="2130-01-07T03:00:00Z">`)
 	}
+}
+
+func TestQuestionCanOnlyBeRejectedAfterItsWindow(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.createAsking("pay", "")
+	s.Kubectl("patch", "delegation", "pay", "--type=merge", "-p",
+		`{"spec": {"notBefore": "2026-01-01T00:00:00Z", "notAfter": "2026-01-02T00:00:00Z"}}`)
+	page := s.linkOf("anna")("inbox/pay")
+
+	awaitPage(t, page, `window closed on <time datetime="2026-01-02T00:00:00Z">`, `value="reject" required>`)
+
+	refused := request(t, page, readHiddenFields(t, page)+"&choice=approve")
+	expectResponse(t, refused, http.StatusConflict)
+	assert.Omits(t, refused.url, refused.body, `value="approve"`)
 }
