@@ -86,21 +86,27 @@ func (r *Reader) readLine() ([]byte, error) {
 	r.inLine = false
 
 	for r.line.Len() <= r.maxBytes {
-		b, err := r.stream.ReadByte()
+		first, err := r.stream.Peek(1)
 		if err != nil {
 			return r.line.Bytes(), err
 		}
 
-		completesCRLF := r.afterCR && b == '\n'
-		r.afterCR = b == '\r'
-		if completesCRLF {
+		endsCRLF := r.afterCR && first[0] == '\n'
+		r.afterCR = false
+		if endsCRLF {
+			_, _ = r.stream.Discard(1) // buffered bytes are discarded and peeked at without an error
 			continue
 		}
 
-		if b == '\n' || b == '\r' {
+		buffered, _ := r.stream.Peek(min(r.stream.Buffered(), r.maxBytes+1-r.line.Len()))
+		text, _, _ := bytes.Cut(buffered, []byte("\n"))
+		text, _, r.afterCR = bytes.Cut(text, []byte("\r"))
+		r.line.Write(text)
+
+		_, _ = r.stream.Discard(min(len(text)+1, len(buffered)))
+		if len(text) < len(buffered) {
 			return r.line.Bytes(), nil
 		}
-		r.line.WriteByte(b)
 	}
 
 	r.inLine = true
