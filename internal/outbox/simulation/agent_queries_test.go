@@ -63,6 +63,11 @@ func (a *fakeAgent) listTasks(query wire.Query) wire.Result {
 		}
 	}
 
+	// Like agentclient, suspect any task in the message's own context.
+	if query.OwnsContext && len(a.listedIn(query.ContextID)) > 0 {
+		code = wire.CodeHistoryMissing
+	}
+
 	onlyTask := a.onlyTaskIn(query.ContextID)
 	if onlyTask != nil && query.AcceptsOnlyTask && !a.plan.showsHistory {
 		return wire.Result{Outcome: wire.Accepted, Task: onlyTask.snapshot(a.sim.elapsed)}
