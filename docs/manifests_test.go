@@ -13,7 +13,7 @@ import (
 // Manifests are matched as text, because many are embedded in a script, a program or another manifest.
 var (
 	manifestEnd = regexp.MustCompile(`(?m)^ *(?:---|EOF)$`)
-	jobKind     = regexp.MustCompile(`\bkind"?: "?Delegation\b`)
+	jobKind     = regexp.MustCompile(`\bkind"?: "?Delegation"?[,\s]`)
 	messageID   = regexp.MustCompile(`(?m)^[^#\n]*\bmessageId"?: [^\s#]`)
 	fixedExpiry = regexp.MustCompile(`(?:notAfter"?:|--not-after|--at)[ ="']+\d{4}-\d\d-\d\d`)
 )

@@ -44,7 +44,7 @@ func isCompletedJob(d *v1alpha1.Delegation) bool {
 func hasUnverifiedResult(d *v1alpha1.Delegation) bool {
 	main := d.Status.FindArtifact("")
 	hasWholeResult := main != nil && !main.Truncated
-	return hasWholeResult && !isCompletedJob(d) && state.CanMarkFailureDone(d)
+	return hasWholeResult && record.IsFinished(d) && !isCompletedJob(d) && state.CanMarkFailureDone(d)
 }
 
 func hasPrintableResult(d *v1alpha1.Delegation) bool {

@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/internal/view/screen"
 )
@@ -28,7 +29,7 @@ func (p *plugin) getRunnableSchedule(ctx context.Context, name string) (*v1alpha
 			p.prompt.Kubectl("edit delegationschedule", source.Namespace, source.Name))
 	}
 
-	if warning := schedule.DescribeUnknownPlaceholder(schedule.UnknownPlaceholder(source)); warning != "" {
+	if warning := record.DescribeUnknownPlaceholder(schedule.UnknownPlaceholder(source)); warning != "" {
 		p.note("warning: %s", screen.Line(warning, 400))
 	}
 	return source, p.checkTemplateAuthor(ctx, source)

@@ -38,7 +38,7 @@ func IsScheduledRun(d *v1alpha1.Delegation) bool {
 // onTimeFor is how long after its time a run counts as created on time.
 const onTimeFor = time.Minute
 
-// IsRunOnTime reports whether a schedule has created a run when it was due. No earlier cluster can have sent such a run.
+// IsRunOnTime reports whether a schedule has created a run when it was due. No earlier cluster can have sent it.
 func IsRunOnTime(d *v1alpha1.Delegation) bool {
 	due, _ := ParseRunName(d.Labels[v1alpha1.ScheduleLabel], d.Name)
 	return IsScheduledRun(d) && d.CreationTimestamp.Sub(due) < onTimeFor
@@ -53,4 +53,12 @@ func HoldsUpRun(reason v1alpha1.Reason) bool {
 	default:
 		return true
 	}
+}
+
+// DescribeUnknownPlaceholder returns the warning for a schedule's unknown placeholder, or "" if it has none.
+func DescribeUnknownPlaceholder(text string) string {
+	if text == "" {
+		return ""
+	}
+	return text + " is sent as it is, because the only placeholder is {{ .ScheduledTime }}"
 }

@@ -31,7 +31,7 @@ func (p *planner) setScheduledConditions(message string) {
 		return
 	}
 
-	if warning := DescribeUnknownPlaceholder(p.Status.Internal.UnknownPlaceholder); warning != "" {
+	if warning := record.DescribeUnknownPlaceholder(p.Status.Internal.UnknownPlaceholder); warning != "" {
 		message += "; " + warning
 	}
 	if warning := p.runWarning(); warning != "" {

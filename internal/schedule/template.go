@@ -140,14 +140,6 @@ func UnknownPlaceholder(schedule *v1alpha1.DelegationSchedule) string {
 	return ""
 }
 
-// DescribeUnknownPlaceholder returns the warning for what [UnknownPlaceholder] has returned, or "" if that is empty.
-func DescribeUnknownPlaceholder(text string) string {
-	if text == "" {
-		return ""
-	}
-	return text + " is sent as it is, because the only placeholder is {{ .ScheduledTime }}"
-}
-
 func renderText(text string, at time.Time) string {
 	return placeholder.ReplaceAllStringFunc(text, func(match string) string {
 		groups := placeholder.FindStringSubmatch(match)

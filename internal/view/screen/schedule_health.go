@@ -12,7 +12,6 @@ import (
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
 	"github.com/delegation-dev/delegation-operator/internal/record"
-	"github.com/delegation-dev/delegation-operator/internal/schedule"
 	"github.com/delegation-dev/delegation-operator/internal/view/state"
 )
 
@@ -97,10 +96,13 @@ func piledUpRuns(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation) []
 // ScheduleNotes returns what a user should know about a schedule besides its health.
 func ScheduleNotes(s *v1alpha1.DelegationSchedule) []string {
 	var notes []string
+	if s.Status.Internal.AgentProblem != "" && meta.IsStatusConditionFalse(s.Status.Conditions, v1alpha1.ConditionReady) {
+		notes = append(notes, describeAgentProblem(s))
+	}
 	if v1alpha1.ReadyReason(s.Status.Conditions) == v1alpha1.ReasonFailureLimitReached {
 		notes = append(notes, "to resume it, correct the schedule, or fix the cause and retry a failed run")
 	}
-	if warning := schedule.DescribeUnknownPlaceholder(s.Status.Internal.UnknownPlaceholder); warning != "" {
+	if warning := record.DescribeUnknownPlaceholder(s.Status.Internal.UnknownPlaceholder); warning != "" {
 		notes = append(notes, warning)
 	}
 	return notes

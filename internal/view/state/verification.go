@@ -24,7 +24,7 @@ func CanMarkFailureDone(d *v1alpha1.Delegation) bool {
 // NeedsVerification reports whether a job has failed although its work may be done, so that the user has to check and
 // then either mark it as done or retry it by force. Done is offered first for such a job.
 func NeedsVerification(d *v1alpha1.Delegation) bool {
-	if !record.CanRetry(d) || record.IsDeclined(d) {
+	if !record.CanRetry(d) || record.IsRetryPending(d) || record.IsDeclined(d) {
 		return false
 	}
 	return record.WorkOf(d) == record.WorkDone && CanMarkFailureDone(d)
