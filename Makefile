@@ -89,10 +89,13 @@ lint: $(GOLANGCI_LINT) $(TOOLS)/ruff ## Run the linters.
 # This environment has the Python package with all of its extras, pytest and mypy.
 SDK_VENV := $(BIN)/venvs/sdk/python
 
+# Clones share this cache, because mypy needs two minutes to read the frameworks.
+MYPY_CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/delegation-operator/mypy
+
 .PHONY: typecheck
 typecheck: $(SDK_VENV)/pyvenv.cfg ## Check the types of the Python package, and of the Alertmanager example's agent.
-	cd sdk/python && $(abspath $(SDK_VENV))/bin/mypy --cache-dir=$(abspath $(BIN))/mypy-cache
-	cd sdk/python && $(abspath $(SDK_VENV))/bin/mypy --cache-dir=$(abspath $(BIN))/mypy-cache ../../examples/alertmanager/agent.py
+	cd sdk/python && $(abspath $(SDK_VENV))/bin/mypy --cache-dir=$(MYPY_CACHE)
+	cd sdk/python && $(abspath $(SDK_VENV))/bin/mypy --cache-dir=$(MYPY_CACHE) ../../examples/alertmanager/agent.py
 
 .PHONY: verify
 verify: generate manifests docs-api ## Check that generated files, go.mod and formatting are up to date.
