@@ -75,8 +75,9 @@ func newStoreError(source, job string, store v1alpha1.OutputStore) error {
 		Reason:   v1alpha1.ReasonInvalidSpec,
 		WaitsFor: v1alpha1.WaitsForOutputStore,
 		Summary:  "needs spec.output.store",
-		Message: fmt.Sprintf("%s keeps its results out of the cluster, and %s may repeat them: set its "+
-			"spec.output.store to %s, or to ConfigMap to let everyone who can view it read its result", source, job, store),
+		Message: fmt.Sprintf("%s keeps its results out of the cluster, and %s may repeat them. "+
+			"Set spec.output.store of %[2]s to %s, or to ConfigMap to let everyone who can view it read its result",
+			source, job, store),
 	}
 }
 

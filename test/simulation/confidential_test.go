@@ -4,6 +4,7 @@
 package simulation
 
 import (
+	"strings"
 	"time"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
@@ -37,10 +38,10 @@ func stallsWithoutStore(dependency option) func(*world) {
 		a.submit(books, script{Name: "report", Work: time.Second}, dependency)
 
 		w.mustAwait(books, "report", v1alpha1.ReasonInvalidSpec)
-		w.expectMessage(books, "report", "set its spec.output.store to Bucket")
+		w.expectMessage(books, "report", "Set spec.output.store of report to Bucket")
 		a.expectArrivals(1)
 
-		w.run(`kubectl patch delegation -n books report -p '{"spec":{"output":{"store":"Bucket"}}}'`)
+		w.run("%s", strings.Replace(w.suggestedStep(w.get(books, "report")).Command, "STORE", "Bucket", 1))
 		w.mustAwait(books, "report", v1alpha1.ReasonCompleted)
 	}
 }

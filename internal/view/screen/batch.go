@@ -93,7 +93,7 @@ func readCurrentBatch(d *v1alpha1.Delegation, find func(name string) *v1alpha1.D
 		progress += fmt.Sprintf(", but only %d may lack a result", batch.MaxFailed)
 	}
 
-	return newBatch(progress, "not done", slices.Concat(failed, withoutText, names[state.MemberUnfinished]))
+	return newBatch(progress, "no result from", slices.Concat(failed, withoutText, names[state.MemberUnfinished]))
 }
 
 func newBatch(progress, caption string, notDone []string) Batch {

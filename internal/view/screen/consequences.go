@@ -37,6 +37,9 @@ func ConsequenceOfCancel(job *v1alpha1.Delegation) Consequence {
 			Effects: []string{"The message of the job " + job.Name + " is never sent again.", final},
 			Warning: "the operator has no task to cancel, so work that the agent has begun continues",
 		}
+	case state.CanMarkFailureDone(job):
+		unsent := "The retry of the job " + job.Name + " isn't sent. Work that is done stays done."
+		return Consequence{Effects: []string{unsent, final}}
 	case !state.MayBeAtAgent(job):
 		unsent := "The job " + job.Name + " isn't sent. If it has been sent meanwhile, the agent is asked to stop it."
 		return Consequence{Effects: []string{unsent, final}}

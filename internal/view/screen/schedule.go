@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -37,6 +38,7 @@ func Schedule(
 		{"Agent", qualifiedAgentName(s.Spec.Template.Spec.AgentRef, s.Namespace)},
 		{"Health", describeHealth(s, runs, now)},
 		{"Status", scheduleStatus(s)},
+		{"Note", describeNotes(s)},
 		{"Next run", cmp.Or(NextRun(s), "none")},
 		{"Last success", optionalTime(s.Status.LastSuccessfulTime, now)},
 		{"Last skipped", optionalTime(s.Status.LastMissedTime, now)},
@@ -81,6 +83,12 @@ func describeHealth(s *v1alpha1.DelegationSchedule, runs []*v1alpha1.Delegation,
 	}
 
 	return join(": ", health.Label, health.Cause)
+}
+
+// describeNotes omits what scheduleStatus has.
+func describeNotes(s *v1alpha1.DelegationSchedule) string {
+	isInStatus := func(note string) bool { return strings.Contains(scheduleStatus(s), note) }
+	return strings.Join(slices.DeleteFunc(ScheduleNotes(s), isInStatus), "; ")
 }
 
 func scheduleStatus(s *v1alpha1.DelegationSchedule) string {

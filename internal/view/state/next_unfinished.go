@@ -82,8 +82,18 @@ func (p Prompt) StartNowStep(d *v1alpha1.Delegation) Step {
 	return Step{"To start it now instead", command}
 }
 
+// SetStoreStep returns the step for a job that waits for its spec.output.store.
+func (p Prompt) SetStoreStep(job *v1alpha1.Delegation, store v1alpha1.OutputStore) Step {
+	patch := `'{"spec":{"output":{"store":"` + string(store) + `"}}}'`
+	command := p.Kubectl("patch delegation", job.Namespace, job.Name) + patchFlags + patch
+	return Step{"Choose Bucket, None or ConfigMap for the job's results", command}
+}
+
 // invalidSpecStep replaces a job that needs an author, because spec.author can't be added.
 func (p Prompt) invalidSpecStep(d *v1alpha1.Delegation) Step {
+	if d.Status.Delivery.Internal.WaitsFor == v1alpha1.WaitsForOutputStore && d.Spec.Continues == nil {
+		return p.SetStoreStep(d, "STORE")
+	}
 	if d.Status.Delivery.Internal.WaitsFor != v1alpha1.WaitsForAuthor {
 		return p.endStep(d, "If you can't correct the cause")
 	}

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/delegation-dev/delegation-operator/api/v1alpha1"
+	"github.com/delegation-dev/delegation-operator/internal/record"
 	"github.com/delegation-dev/delegation-operator/test/util/assert"
 )
 
@@ -131,4 +132,19 @@ func TestDoneIsOfferedForAMissingResult(t *testing.T) {
 	})
 
 	assert.Equal(t, "command", OverruleStep(Prompt{Namespace: "books"}, job, nil).Command, "kubectl delegation resolve x --done")
+}
+
+func TestJobWhoseRetryWaitsLeavesTheInboxAndCanStillBeMarkedAsDone(t *testing.T) {
+	job := &v1alpha1.Delegation{}
+	job.Name = "pay"
+	job.Status.Phase = v1alpha1.PhaseFailed
+	job.Status.TaskID = "t-1"
+	job.Status.Delivery.State = v1alpha1.DeliveryAccepted
+	job.Status.Verdict.Outcome = v1alpha1.VerdictFailedAfterWork
+	assert.Equal(t, "in the inbox before the retry", AwaitsVerification(job), true)
+
+	job.Spec.RetryRequest = &v1alpha1.RetryRequest{Number: 1, MessageID: record.Read(job).SentMessageID(), Force: true}
+
+	assert.Equal(t, "in the inbox", AwaitsVerification(job), false)
+	assert.Contains(t, "the step", OverruleStep(Prompt{}, job, nil).Command, "--done")
 }
